@@ -52,7 +52,7 @@ const mayImport = {
 /** The folders of src/redis/. Each may import only those before it, types included. */
 const redisLayers = [
   ...'json lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
-  ...'requests fallback exec tracking'.split(' '),
+  ...'requests exec tracking'.split(' '),
   ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream json'
     .split(' ')
     .map((name) => `commands/${name}`),
@@ -141,13 +141,6 @@ module.exports = {
       comment: 'Only grpc/ touches generated types.',
       from: { path: '^src/', pathNot: '^src/net/grpc/' },
       to: { path: '^src/net/grpc/generated/' },
-    },
-    {
-      name: 'fallbacks-have-one-entry-point',
-      severity: 'error',
-      comment: 'The routes for older clusters and for a full store are reached only through their index.',
-      from: { path: '^src/', pathNot: '^src/redis/fallback/' },
-      to: { path: '^src/redis/fallback/', pathNot: '/index\\.ts$' },
     },
     {
       name: 'recovery-does-not-import-ecc',

@@ -36,25 +36,13 @@ export const LIMITS = {
   maxElementBytes: 16 * MIB,
   /** Limits a stored field: a hash field with its value, or a page with one element or stream entry. */
   maxFieldBytes: 17 * MIB,
-  /** Only a time-sliced program reads a field above this size, because only its reply may be large. */
+  /** Only a staged program reads a field above this size, because only its reply may be large. */
   largeElementBytes: 512 * KIB,
-  /** Limits the large elements that one program carries and reads, which stay in memory until it ends. */
-  maxProgramElementBytes: 104 * MIB,
   /** Limits the buckets and overflow records that one log entry writes (store/atomic-limit.ts). */
   maxLargeChangeBytes: 44 * MIB,
   /** Limits the pages of large strings that one transaction writes (store/segments/patches.ts). */
   maxPatchBytes: 18 * MIB,
-  /**
-   * Limits the elements that one atomic pop or stream read delivers from a key, and the total bytes that those of one
-   * script or transaction deliver.
-   */
-  maxDeliveredElements: 200_000,
-  maxDeliveredBytes: 48 * MIB,
-  /**
-   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns if it cannot be staged, and the entry
-   * bytes after which these commands or XCLAIM stop.
-   */
-  maxGroupReadEntries: 10_000,
+  /** The entry bytes after which XREADGROUP, XAUTOCLAIM and XCLAIM stop. */
   maxGroupReadBytes: 32 * MIB,
   /** Limits the product of the two lengths in LCS, which determines its CPU time and memory. */
   maxLcsCells: 2 ** 27,
@@ -75,21 +63,6 @@ export const LIMITS = {
   maxScriptSteps: 1_000_000,
   /** The maximum total size of the strings and tables that such a script allocates, whether or not it keeps them. */
   maxScriptMemoryBytes: 16 * MIB,
-  /**
-   * Limits the total size of the strings above `maxTransactionBytes` that a script reads whole. Each is copied within one
-   * event-loop iteration.
-   */
-  maxScriptLargeStringBytes: 32 * MIB,
-  /**
-   * Limits the keys that a time-sliced script may change or depend on. All of them go into one log entry, which is
-   * applied in one event-loop iteration.
-   */
-  maxLongScriptKeys: 200_000,
-  /**
-   * Limits the changes of a time-sliced script in ecc mode. Each takes up to 10 µs of that event-loop iteration, for
-   * which all other clients wait.
-   */
-  maxEccScriptChanges: 20_000,
   /** Limits the script sources that a node caches for EVALSHA. The latest one is always kept. */
   maxScriptTextBytes: 32 * MIB,
   /** Limits the estimated memory of compiled scripts in the same way. */
@@ -329,8 +302,7 @@ export const LIMITS = {
    * not done.
    */
   maxForwardsInFlight: 4_096,
-  /** The limits of what one cross-partition transaction locks and reads, which its coordinator keeps in memory. */
-  maxCrossPartitionKeys: 50_000,
+  /** Limits what one cross-partition transaction reads, which its coordinator keeps in memory. */
   maxCrossPartitionBytes: 16 * MIB,
   /** A partition with more bytes of unresolved transactions accepts no further ones. A transfer's first message has them all. */
   maxNoteBytes: 4 * MIB,
@@ -362,12 +334,6 @@ export const LIMITS = {
 } as const;
 
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
-assert(LIMITS.maxGroupReadBytes < LIMITS.maxDeliveredBytes, 'a full read of a consumer group can be delivered');
-assert(LIMITS.maxDeliveredBytes < LIMITS.maxValueBytes, 'delivered elements fit a message');
-assert(
-  LIMITS.maxScriptLargeStringBytes + LIMITS.maxTransactionBytes < LIMITS.maxValueBytes,
-  'a script can return the strings that it reads',
-);
 assert(LIMITS.valuePieceBytes <= LIMITS.largeValueBytes, 'a large value is more than one piece');
 assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,

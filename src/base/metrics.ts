@@ -490,7 +490,7 @@ export const METRICS = {
     name: 'dcache_non_atomic_fallbacks_total',
     help: 'Redis commands and transactions that could not run atomically, and ran in steps.',
     labels: ['kind'],
-    values: ['keys', 'elements'],
+    values: ['keys'],
   },
   refusedWrites: {
     type: 'counter',

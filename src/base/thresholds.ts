@@ -129,7 +129,7 @@ const VALUES = {
   optimisticBatchKeys: 256,
   /** The keys of a shared attempt. Its programs may run several times, each time without a pause. */
   sharedAttemptKeys: 1_024,
-  /** Beyond this many keys, a program that can be staged gives up its attempt, because each run blocks the node. */
+  /** Beyond this many keys, a program gives up its attempt and is staged, because each run blocks the node. */
   unstagedKeys: 2_048,
   /** The reads of a staged attempt in one message. */
   readsPerMessage: 512,

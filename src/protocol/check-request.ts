@@ -8,7 +8,7 @@ import { ALL_DATABASES } from './databases.js';
 import { isInt64, parseDecimal } from './number-values.js';
 import { checkInteger, checkKey, checkValueBytes } from './request-checks.js';
 import { requestBytes } from './request-sizes.js';
-import { isLongScript, isMessage, isStaged } from './programs.js';
+import { isMessage, isStaged } from './programs.js';
 
 /** The largest offset into a value, from either end. */
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
@@ -100,9 +100,7 @@ const CHECKS: { readonly [Type in keyof RequestsByType]: (request: RequestsByTyp
       throw invalid(`a bulk set consists of unconditional sets of strings of up to ${LIMITS.maxCompressedBytes} bytes`);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
-    // The sender of a program has checked its arguments (redis/fallback/program-retries.ts).
-    const max =
-      isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
+    const max = isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
     if (bytes <= max) return;
     const message = `the transaction has ${bytes} bytes, at most ${max} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);

@@ -1,5 +1,4 @@
 /** Tells apart the kinds of programs that a transaction carries, by their first byte. */
-import { concatBytes } from '../base/bytes.js';
 import { type KvRequest, mayChange, type Script } from './requests.js';
 import { STAGED_TAG } from './staged-program.js';
 
@@ -7,17 +6,6 @@ export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transacti
 
 export function isScripted(request: KvRequest): request is ScriptedTransaction {
   return request.type === 'transaction' && request.script !== undefined;
-}
-
-/** The prefix of the program of a time-sliced script. */
-const LONG_TAG = 129;
-
-export function asLongProgram(program: Uint8Array): Uint8Array {
-  return concatBytes([Uint8Array.of(LONG_TAG), program]);
-}
-
-export function isLongScript(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_TAG;
 }
 
 export function isStaged(request: KvRequest): boolean {

@@ -218,7 +218,7 @@ export type WriteRequest =
       readonly packed?: PackedSets;
       /**
        * In the log of raft mode, the transaction does nothing unless it is the first write of the entry with this
-       * index. Only long scripts use it.
+       * index. Only releases up to 0.11.0 write it.
        */
       readonly atIndex?: number;
       /** With `atIndex`, the keys to delete after `requests` if the transaction is executed (last-deletes.ts). */

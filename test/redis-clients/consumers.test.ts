@@ -65,6 +65,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       'XREADGROUP GROUP g ben STREAMS s 0',
       ['EVAL', move, '2', 'waiting', 'active'],
       ['EVAL', "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 1)", '1', 'allowed'],
+      'LMOVE waiting active LEFT RIGHT',
       'EXPIRE lock 1000',
       'RENAME active a-longer-name',
     ]);
@@ -73,16 +74,15 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     replies.push(...(await pipeline(client, ['LPOP waiting 10', 'XGROUP DELCONSUMER s g ben'])));
     expect(replies.filter((reply) => typeof reply === 'string' && reply.startsWith('-'))).toEqual([]);
 
-    // A consumer that does not acknowledge may use up the reserve. Whatever it has got can be acknowledged all the same.
-    let delivered = 500;
-    while (delivered < backlog) {
-      const reads: Decoded[] = [];
-      while (reads.length < 3) reads.push(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >'));
-      const ids = reads.flatMap(idsIn);
-      expect(ids.length, `after ${delivered} entries: ${JSON.stringify(reads).slice(0, 999)}`).toBeGreaterThan(0);
-      if (isEcc && delivered === 500) expect(idsIn(reads[0] ?? null).length).toBeLessThan(backlog - delivered);
+    if (isEcc) {
+      expect(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >')).toMatch(/^-OOM.* use a smaller count/);
+      expect(await lastReply(client, 'XPENDING s g')).toContain(400);
+    }
+    // Each acknowledgement returns to the reserve what its read has taken.
+    for (let delivered = 500; delivered < backlog; delivered += 2_950) {
+      const ids = idsIn(await lastReply(client, 'XREADGROUP GROUP g ann COUNT 2950 STREAMS s >'));
+      expect(ids, `after ${delivered} entries`).toHaveLength(2_950);
       expect(await lastReply(client, ['XACK', 's', 'g', ...ids])).toBe(ids.length);
-      delivered += ids.length;
     }
 
     const grow = [
@@ -96,5 +96,19 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     while (!isOom(await lastReply(client, [...grow, '.'.repeat(10_000)]))) grownBytes += 10_000;
     expect(grownBytes).toBeLessThan(5_000_000);
     expect(await lastReply(client, 'LPOP waiting')).toHaveLength(2_000);
+  });
+
+  const names = Array.from({ length: 30_000 }, (_, i) => `member:${i}`);
+  const popInScript = ['EVAL', "return #redis.call('ZPOPMIN', KEYS[1], 25000) / 2", '1', 'q'];
+  test.each([
+    ['noeviction', 'a pop in a script', ['ZADD', 'q', ...names.flatMap((name) => ['0', name])], popInScript],
+    ['volatile-lru', 'a pop in a script', ['ZADD', 'q', ...names.flatMap((name) => ['0', name])], popInScript],
+    ['noeviction', 'SREM', ['SADD', 'q', ...names], ['SREM', 'q', ...names.slice(5_000)]],
+    ['volatile-lru', 'DEL', ['MSET', ...names.flatMap((name) => [name, 'v'])], ['DEL', ...names.slice(5_000)]],
+  ])('in a full store under %s, %s removes all that it is asked to', async (policy, _, create, remove) => {
+    expect(await lastReply(client, `CONFIG SET maxmemory-policy ${policy}`)).toBe('OK');
+    await lastReply(client, create);
+    await fillMemory();
+    expect(await lastReply(client, remove)).toBe(25_000);
   });
 });

@@ -85,7 +85,6 @@ test('large collections give the replies that they give within one partition', a
         ],
         ...['zrange union 100 300', 'zrange zset 0 -1 withscores', 'hmget renamed member:53 member:54', 'exists hash'],
       ].map((line) => line.split(' '));
-      // With WATCH there is no fallback that could hide a refusal.
       await client.watch('unrelated');
       const replies = await client.multi(commands).exec();
       expect(replies?.flatMap(([error]) => error ?? [])).toEqual([]);

@@ -6,7 +6,6 @@ import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { KvReply } from '../../src/protocol/replies.js';
 import type { KvRequest } from '../../src/protocol/requests.js';
-import { asLongProgram } from '../../src/protocol/programs.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { withoutReports } from '../../src/redis/requests/program-request.js';
 import type { RequestVariant } from './rephrase.js';
@@ -38,15 +37,9 @@ const SCOPE = { database: 0, isCluster: false, declared: 1, prefixes: [] };
 /**
  * Returns undefined for requests that scripts cannot express.
  * @param builds Whether the script builds its key instead of declaring it.
- * @param isLong Whether it is time-sliced (I27).
  * @param mayWrite Whether even a read is sent as a script that is allowed to write (I39).
  */
-export function asScript(
-  request: KvRequest,
-  builds: boolean,
-  isLong: boolean,
-  mayWrite = false,
-): RequestVariant | undefined {
+export function asScript(request: KvRequest, builds: boolean, mayWrite = false): RequestVariant | undefined {
   const script = scriptOf(request);
   if (script === undefined || !('key' in request)) return undefined;
   const { key } = request;
@@ -61,7 +54,7 @@ export function asScript(
       unchanged: [],
       requests: [{ type: 'get', key: declared }],
       script: {
-        program: isLong ? asLongProgram(program) : program,
+        program,
         readsOnly: request.type === 'get' && !mayWrite,
       },
     },

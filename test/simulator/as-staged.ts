@@ -1,17 +1,16 @@
 /** Turns programs into staged batches. The simulator's steps are tiny (piece-sizes.ts), so each takes several entries. */
 import { finished } from '../../src/base/paced.js';
 import type { KvRequest } from '../../src/protocol/requests.js';
-import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/protocol/programs.js';
+import { isScripted, type ScriptedTransaction } from '../../src/protocol/programs.js';
 import { asStagedProgram } from '../../src/protocol/staged-program.js';
 import type { World } from './world.js';
 
 export function asStaged(request: ScriptedTransaction): ScriptedTransaction {
   const { key, requests, script } = request;
-  const plain = isLongScript(request) ? script.program.subarray(1) : script.program;
   const program = finished(
     asStagedProgram(
       requests.map((each) => each.key),
-      plain,
+      script.program,
     ),
   );
   return { ...request, key, requests: requests.slice(0, 1), script: { ...script, program } };

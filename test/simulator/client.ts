@@ -112,7 +112,7 @@ export class SimClient extends StoreClient {
     if (written instanceof DcacheError || written.type !== 'set') return; // There may be no memory for it.
     const [name, get] = [key.toString(), { type: 'get', key }] as const;
     expiry.onSeen(name, written.version);
-    const script = asScript(get, false, false, mayWrite);
+    const script = asScript(get, false, mayWrite);
     assert(script !== undefined, 'a script can express a get');
     for (let polls = 0; polls < MAX_POLLS; polls++) {
       const answer = await this.send(script.request, maxRetries);

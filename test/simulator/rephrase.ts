@@ -21,12 +21,12 @@ const unchanged = (reply: KvReply): KvReply => reply;
 /** Turns that share of the requests into scripts. Half of the reads among them are allowed to write. */
 export function maybeScripted(request: KvRequest, prng: Prng, percent: number): RequestVariant | undefined {
   if (percent === 0 || !prng.chance(percent, 100)) return undefined;
-  return asScript(request, prng.chance(1, 2), prng.chance(1, 8), prng.chance(1, 2));
+  return asScript(request, prng.chance(1, 2), prng.chance(1, 2));
 }
 
 export function pickVariant(request: KvRequest, prng: Prng): RequestVariant {
   if (!prng.chance(1, ONE_IN)) return { request, meaning: unchanged };
-  const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2), prng.chance(1, 5)) : undefined;
+  const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2)) : undefined;
   if (script !== undefined) return script;
   const variant = prng.chance(1, 2) ? equivalentRequest(request) : { request, meaning: unchanged };
   return prng.chance(1, 2) ? inTransaction(variant) : variant;

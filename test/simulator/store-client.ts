@@ -7,7 +7,7 @@ import { asDcacheError, type DcacheError, isInternalError } from '../../src/base
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/protocol/replies.js';
 import { isWrite, type KvRequest } from '../../src/protocol/requests.js';
-import { isLongScript } from '../../src/protocol/programs.js';
+import { isScripted } from '../../src/protocol/programs.js';
 import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { maybeStaged } from './as-staged.js';
 import { maybeScripted, pickVariant, type RequestVariant } from './rephrase.js';
@@ -71,7 +71,7 @@ export class StoreClient {
   /** Returns the request itself, or an equivalent one of another kind. */
   variantOf(request: KvRequest): RequestVariant {
     const variant = this.maybeScripted(request) ?? pickVariant(request, this.prng);
-    const stages = isLongScript(variant.request) && this.prng.chance(1, 2);
+    const stages = isScripted(variant.request) && this.prng.chance(1, 8);
     return stages ? { ...variant, request: maybeStaged(this.world, variant.request) } : variant;
   }
 

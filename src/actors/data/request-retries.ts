@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import { type KvRequest, mayChange } from '../../protocol/requests.js';
-import { isLongScript, isScripted, isStaged } from '../../protocol/programs.js';
+import { isScripted, isStaged } from '../../protocol/programs.js';
 import type { PendingRequest } from './pending-request.js';
 
 /** The initial and maximum backoff between attempts of a request that was not executed. */
@@ -32,7 +32,7 @@ const FLUSH_RETRY_MS = 60_000;
 /** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
 export function retryWindowOf(request: KvRequest): number {
   if (isStaged(request)) return LIMITS.stagedTimeoutMs;
-  if (request.type === 'flush' || isLongScript(request)) return FLUSH_RETRY_MS;
+  if (request.type === 'flush') return FLUSH_RETRY_MS;
   return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / MIN_BYTES_PER_MS);
 }
 

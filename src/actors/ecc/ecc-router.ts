@@ -25,14 +25,7 @@ import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import type { Caller } from '../../protocol/replies.js';
 import { type KvRequest, mayChange } from '../../protocol/requests.js';
-import {
-  isMessage,
-  mayHaveEffect,
-  isLongScript,
-  isScripted,
-  isStaged,
-  type ScriptedTransaction,
-} from '../../protocol/programs.js';
+import { isMessage, mayHaveEffect, isScripted, isStaged, type ScriptedTransaction } from '../../protocol/programs.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { commandOf } from '../data/request-turns.js';
@@ -322,7 +315,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const { reads, deps } = this;
     pending.homeKey = undefined;
     if (request.requests.length === 1 || pending.forwarded || this.isImpaired || reads === undefined) return false;
-    if (pending.hasTriedHere || isMessage(request) || isStaged(request) || isLongScript(request)) return false;
+    if (pending.hasTriedHere || isMessage(request) || isStaged(request)) return false;
     if (request.requests.every(({ key }) => this.numberOf(key) === first.number)) return false;
     pending.hasTriedHere = true;
     if (request.script.readsOnly) {

@@ -95,6 +95,7 @@ export class ServiceFactory {
         shared: this.deps.coordinatorState,
         memory: this.deps.workingMemory,
         capacityBytes: () => spec.memory.capacityBytes,
+        slackBytes: () => spec.memory.slackBytes,
         metrics,
         wallMs,
       },

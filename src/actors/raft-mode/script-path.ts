@@ -9,37 +9,30 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ClientWork } from '../../base/scheduling/work-queue.js';
-import { writesLargeElements } from '../../protocol/atomic-limit.js';
 import { type Completion, completionsOf } from '../../protocol/completions.js';
-import { withLastDeletes } from '../../core/store/log/last-deletes.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
 import type { Caller } from '../../protocol/replies.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { KeyEvent, KeyRequest, KvRequest } from '../../protocol/requests.js';
 import { KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
-import { isLongScript } from '../../protocol/programs.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
-import type { LongScripts } from '../data/long-scripts.js';
 import { onBehalfOf } from '../data/pending-request.js';
 import type { ReservationWaits } from '../data/reservation-waits.js';
+import { tooLargeForFullStore } from '../data/reserve-refusals.js';
 import type { RequestErrors } from './request-errors.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
 export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
   readonly errors: RequestErrors;
-  readonly long: LongScripts;
   readonly unlogged: UnloggedScripts;
   readonly reservations: ReservationWaits;
   waitedMs(pending: PendingScript): number;
-  /** Returns the index of the next entry to be applied. */
-  nextIndex(): number;
   /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
   readonly beginReads: () => ReadKey;
-  /** These return the corresponding settings of the store's `MemoryRules`. */
+  /** Returns that setting of the store's `MemoryRules`. */
   supportsCollections(): boolean;
-  hasLargeElements(): boolean;
   /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
   propose(
     request: KvRequest,
@@ -80,8 +73,6 @@ export class ScriptPath {
   private waiting: PendingScript[] = [];
   /** The keys of scripts whose transaction is in flight. */
   private readonly busy = new Set<string>();
-  /** Those of them whose transaction takes many entries (upload-queue.ts). Long scripts wait for these too. */
-  private readonly uploading = new Set<string>();
   private overtaken = false;
   /** Scripts that a concurrent write has overtaken. Their next attempt goes first, so that they cannot starve. */
   private readonly repeated = new WeakSet<PendingScript>();
@@ -103,12 +94,10 @@ export class ScriptPath {
    * so that it cannot starve.
    */
   get isInvalidated(): boolean {
-    return (this.overtaken || this.deps.long.isReady) && this.waiting.length > 0;
+    return this.overtaken && this.waiting.length > 0;
   }
 
   add(pending: PendingScript): void {
-    // A long script's result is valid for one iteration only, so it cannot wait for a confirmation afterwards.
-    if (isLongScript(pending.request) && this.deps.unlogged.maybeConfirm(pending)) return;
     // Behind new pushes, a script that has waited for blocked clients would have to wait again.
     if (pending.deferredAtMs === undefined) this.waiting.push(pending);
     else this.waiting.unshift(pending);
@@ -116,7 +105,6 @@ export class ScriptPath {
 
   /** Takes back all scripts that are not in flight. */
   takeWaiting(): PendingScript[] {
-    this.deps.long.drop();
     for (const pending of this.waiting) pending.setQueued(false);
     return this.waiting.splice(0);
   }
@@ -128,8 +116,6 @@ export class ScriptPath {
   run(now: LogTime): void {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
-    // The effects of the time-sliced script must come first in the log.
-    if (this.resumeLong(now)) return;
     const deferred: PendingScript[] = [];
     let hasRun = false;
     for (const group of this.takeGroups()) {
@@ -163,41 +149,6 @@ export class ScriptPath {
     });
   }
 
-  /** Returns whether the effects of a long script were proposed. */
-  private resumeLong({ timeMs, clockOffsetMs }: LogTime): boolean {
-    const { engine, beginReads, long, unlogged } = this.deps;
-    const pending = this.waiting.find(
-      (each) =>
-        isLongScript(each.request) &&
-        !each.settled &&
-        !long.mustWait(each.request) &&
-        !keysOf(each).some((key) => this.uploading.has(key)),
-    );
-    if (pending === undefined) return false;
-    const { request } = pending;
-    const done = this.unlessLocked(pending, () =>
-      long.take(pending, request, clockOffsetMs, () => engine.beginLong(request, beginReads(), timeMs - clockOffsetMs)),
-    );
-    if (done === undefined) return false;
-    this.waiting = this.waiting.filter((each) => each !== pending);
-    const { encodedReply, unchanged, requests, events = [], mayUseReserve } = done;
-    const reply = scriptReply(encodedReply);
-    if (done.isStopped || (events.length === 0 && unlogged.areNoOps(requests) && unlogged.areUnchanged(unchanged))) {
-      pending.done(reply);
-      return false;
-    }
-    const write = {
-      type: 'transaction',
-      key: request.key,
-      unchanged,
-      events,
-      ...(this.isUploaded(requests) ? { requests } : { ...withLastDeletes(requests), atIndex: this.deps.nextIndex() }),
-      ...(mayUseReserve && { mayUseReserve }),
-    } as const;
-    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [encodedReply]);
-    return true;
-  }
-
   /** Returns undefined if the script has to wait for a lock or a reservation, or has failed. */
   private unlessLocked<Result>(pending: PendingScript, run: () => Result): Result | undefined {
     try {
@@ -211,10 +162,6 @@ export class ScriptPath {
     }
   }
 
-  private isUploaded(requests: readonly KeyRequest[]): boolean {
-    return writesLargeElements(requests) && this.deps.hasLargeElements();
-  }
-
   private takeGroups(): ReadonlySet<Group> {
     const groups = new Set<Group>();
     const groupOf = new Map<string, Group>();
@@ -223,10 +170,6 @@ export class ScriptPath {
     const blockedKeys = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;
-      if (isLongScript(pending.request) || this.deps.long.mustWait(pending.request)) {
-        left.push(pending);
-        continue;
-      }
       const keys = keysOf(pending);
       const found: Group[] = [];
       for (const key of keys) {
@@ -340,16 +283,13 @@ export class ScriptPath {
   }
 
   private propose({ keys, scripts }: Group, request: Transaction, answers: readonly Uint8Array[]): void {
-    const isUploaded = this.isUploaded(request.requests);
     const settle = (each: (pending: PendingScript, index: number) => void): void => {
       for (const key of keys) this.busy.delete(key);
-      if (isUploaded) for (const key of keys) this.uploading.delete(key);
       scripts.forEach(each);
     };
     // The scripts accessed no key, so there is nothing to log and nothing that could be stale.
     if (request.unchanged.length === 0) return settle((pending, index) => pending.done(scriptReply(answers[index]!)));
     for (const key of keys) this.busy.add(key);
-    if (isUploaded) for (const key of keys) this.uploading.add(key);
     for (const pending of scripts) pending.enter('applying');
     const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
     const caller: Caller = {
@@ -367,7 +307,10 @@ export class ScriptPath {
       onFailure: (error: DcacheError) => {
         const hasOneCause = CAUSED_BY_ONE.has(error.code);
         const isReturned = error.code === 'NO_LEADER' || error.code === 'KEY_LOCKED';
-        if (!isReturned && (!hasOneCause || scripts.length === 1)) return settle((pending) => pending.failed(error));
+        if (!isReturned && (!hasOneCause || scripts.length === 1)) {
+          const mayBeStaged = error.code === 'STORE_FULL' && request.mayUseReserve === true;
+          return settle((pending) => pending.failed(mayBeStaged ? tooLargeForFullStore() : error));
+        }
         settle((pending) => {
           pending.enter('accepted');
           if (hasOneCause) this.separated.add(pending);
@@ -376,7 +319,7 @@ export class ScriptPath {
         this.deps.runLater();
       },
     };
-    const mustBeFirst = request.atIndex !== undefined || scripts.some((pending) => this.repeated.has(pending));
+    const mustBeFirst = scripts.some((pending) => this.repeated.has(pending));
     const completions = scripts.flatMap(({ writeId }, index) => completionsOf(writeId, answers[index]!));
     this.deps.propose(request, timeoutMs, onBehalfOf(scripts, caller), mustBeFirst, completions);
   }

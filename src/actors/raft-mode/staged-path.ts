@@ -26,6 +26,7 @@ import { quarantineError } from '../../service/containment/containment.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { commandOf } from '../data/request-turns.js';
 import { waitedMsOf } from '../data/reservation-waits.js';
+import { asReserveRefusal } from '../data/reserve-refusals.js';
 import type { WorkingMemory } from '../../service/working-memory.js';
 import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../locked-keys/key-snapshots.js';
 import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
@@ -233,7 +234,11 @@ export class StagedPath {
     if (outcome.writes.length + events.length === 0) return encodedReply;
     if (outcome.writes.some((write) => this.deps.errors.namesQuarantinedKey(write)))
       throw quarantineError('a key of the request');
-    await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces, encodedReply);
+    try {
+      await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces, encodedReply);
+    } catch (error) {
+      throw outcome.mayUseReserve === true ? asReserveRefusal(error) : error;
+    }
     return encodedReply;
   }
 

@@ -2,7 +2,7 @@
  * Applies committed entries to the store, in order and exactly once. An entry's effect is determined here and in the
  * store from the entry alone, so all nodes reach the same state.
  *
- * A long script's many deletes may be spread over several time slices (`work`). Nothing else changes the store
+ * The many deletes of an entry of an earlier release may be spread over several time slices (`work`). Nothing else changes the store
  * meanwhile, so the result is the same.
  *
  * The only other input is the verdicts on writes that have failed (verdicts.ts). After an exception, `failedWrite` names

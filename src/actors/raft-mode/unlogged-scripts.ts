@@ -8,7 +8,7 @@ import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../protocol/replies.js';
 import type { KeyRequest, SeenKey } from '../../protocol/requests.js';
 import { KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
-import { isLongScript, isStaged, type ScriptedTransaction } from '../../protocol/programs.js';
+import { isStaged, type ScriptedTransaction } from '../../protocol/programs.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { unlessLocked } from './locked-reads.js';
@@ -49,13 +49,10 @@ export class UnloggedScripts {
     this.deps = deps;
   }
 
-  /**
-   * Returns whether the script starts on the read path of this node. A time-sliced script does not, because only the
-   * leader can hold up the scripts that would restart it forever.
-   */
+  /** Returns whether the script starts on the read path of this node. */
   runsLocally(pending: PendingScript): boolean {
     const { request } = pending;
-    return request.script.readsOnly && !isLongScript(request) && !isStaged(request) && !this.confirmed.has(pending);
+    return request.script.readsOnly && !isStaged(request) && !this.confirmed.has(pending);
   }
 
   /** Requests the script's confirmation. Returns false if it has one already. */

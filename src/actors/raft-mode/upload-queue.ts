@@ -191,14 +191,14 @@ export class UploadQueue {
   }
 }
 
-/** A write that depends on its log index or on a noted miss is decided when it is proposed, so it cannot be uploaded. */
+/** A write that depends on a noted miss is decided when it is proposed, so it cannot be uploaded. */
 function mayBeUploaded(request: WriteRequest): boolean {
   if (request.type !== 'transaction') return request.type === 'change-hash';
-  const { requests, atIndex } = request;
+  const { requests } = request;
   const hasMiss = requests.some(
     (part) => part.type === 'set' && part.condition.type === 'absent' && part.condition.miss !== undefined,
   );
-  return atIndex === undefined && !hasMiss && writesLargeElements(requests);
+  return !hasMiss && writesLargeElements(requests);
 }
 
 function encoded({ request, bytes }: PendingLarge): Uint8Array {

@@ -73,8 +73,6 @@ export class WritePath {
    */
   private readonly awaited = new Map<number, AwaitedEntry[]>();
   private nextTicket = 1;
-  /** Whether the last proposal has `lastDeletes`. */
-  private isLastLong = false;
   /** The misses noted during this node's leadership. */
   private noted = new NotedMisses(0);
   private lastMissEra: number | undefined;
@@ -182,14 +180,6 @@ export class WritePath {
     return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.generation));
   }
 
-  /**
-   * Whether proposals are blocked until a long script's deletes are applied. Reads would have to wait for any later
-   * entry, and hence for those deletes.
-   */
-  get isBlocked(): boolean {
-    return (this.isLastLong &&= this.isInProgress);
-  }
-
   /** Takes back all writes that have not been handed out as a proposal. */
   takeQueue(): PendingWrite[] {
     const { queue } = this;
@@ -204,16 +194,14 @@ export class WritePath {
    */
   takeProposals(header: () => BatchHeader): Proposal[] {
     const proposals: Proposal[] = [];
-    if (this.proposeQueue(proposals, header)) {
-      this.proposeEntries(proposals, header);
-      this.proposeUploads(proposals, header);
-    }
+    this.proposeQueue(proposals, header);
+    this.proposeEntries(proposals, header);
+    this.proposeUploads(proposals, header);
     if (this.refused.length > 0) for (const [write, error] of this.refused.splice(0)) write.failed(error);
     return proposals;
   }
 
-  /** Returns false if nothing may follow the last proposal. */
-  private proposeQueue(proposals: Proposal[], header: () => BatchHeader): boolean {
+  private proposeQueue(proposals: Proposal[], header: () => BatchHeader): void {
     let batch: PendingWrite[] = [];
     let batchBytes = 0;
     const cut = (): void => {
@@ -224,21 +212,14 @@ export class WritePath {
       batchBytes = 0;
     };
     const queue = this.uploads.hasExclusive ? [] : this.queue.splice(0);
-    for (const [index, write] of queue.entries()) {
+    for (const write of queue) {
       if (write.settled) continue;
-      const { request } = write;
       const bytes = loggedBytes(write);
-      this.isLastLong = request.type === 'transaction' && request.lastDeletes !== undefined;
-      if (this.isLastLong || batchBytes + bytes > LIMITS.maxAppendBytes) cut();
+      if (batchBytes + bytes > LIMITS.maxAppendBytes) cut();
       batch.push(write);
       batchBytes += bytes;
-      if (!this.isLastLong) continue;
-      cut();
-      this.queue = queue.slice(index + 1);
-      return false;
     }
     cut();
-    return true;
   }
 
   /** Returns the write as it is logged, or undefined if it is refused. Its key may have been quarantined while it waited. */
@@ -361,7 +342,7 @@ export class WritePath {
   }
 
   private settled(write: LoggedWrite): LoggedWrite {
-    // It may be that of a long script, which leaves out what it has deleted without finding it.
+    // The keys of an uploaded write are not known here.
     if (write.type === 'execute') this.noted.invalidateDatabase(ALL_DATABASES);
     // From here on, reads of the batch's keys wait for it, so no further miss of them is noted.
     if (write.type === 'resolve' && write.commits) this.noted.invalidateDatabase(ALL_DATABASES);

@@ -77,8 +77,6 @@ export class NotedMisses {
       if (isKnown) this.invalidate(write.key);
       return { ...write, condition: isKnown ? { type: 'absent' } : NO_VERSION };
     }
-    // A time-sliced script omits its deletes of missing keys.
-    if (write.type === 'transaction' && write.atIndex !== undefined) this.invalidateDatabase(ALL_DATABASES);
     if (write.type === 'transaction' && this.numbers.size === 0 && !write.requests.some(needsMiss)) return write;
     if (write.type === 'transaction') return { ...write, requests: write.requests.map((part) => this.settle(part)) };
     if (this.numbers.size === 0) return write;

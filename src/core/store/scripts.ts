@@ -49,25 +49,6 @@ export class KeyNeeded extends Error {
   }
 }
 
-/**
- * A script that processes so much that it runs in many time slices, on its own overlay (docs/internals/replication.md,
- * I27).
- */
-export interface LongScript {
-  /** Runs for a few milliseconds. Returns undefined if there is more to do, and may throw KeyNeeded. */
-  step(): ScriptReply | undefined;
-  /** Whether a key has changed since the script accessed it, so that the script must restart. */
-  readonly isInvalidated: boolean;
-  hasSeen(key: Uint8Array): boolean;
-  /**
-   * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
-   * expiry or eviction could invalidate, unless the script writes large elements, which raft mode applies much later.
-   */
-  effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
-  /** Releases the script. Call it whatever the outcome. */
-  release(): void;
-}
-
 export interface StagedResult extends ScriptReply {
   /** The effects, as the overlay returns them for remote keys. A stopped program has none. */
   readonly writes: readonly KeyRequest[];
@@ -120,8 +101,6 @@ export interface ScriptEngine {
    * @throws KeyNeeded
    */
   runSingle(request: ScriptedTransaction, read: ReadKey, nowMs: number): SingleCommandResult | undefined;
-  /** Like `begin` followed by `run`, but runs alongside other scripts. */
-  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, remote?: RemoteKeys): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
   openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
   /** Returns the name of the program's command, which is one of a fixed set. */

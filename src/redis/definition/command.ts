@@ -4,7 +4,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Role } from '../../core/cluster/users/users.js';
 import { NO_EXPIRY, type KeyRequest, type Lifetime, type LifetimeCondition } from '../../protocol/requests.js';
 import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
-import type { Ask, KvAnswer } from '../../service/ask.js';
+import type { KvAnswer } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
@@ -30,15 +30,7 @@ export interface Command extends CommandSpec {
    * @param args The arguments without the name.
    */
   readonly run?: (client: RedisClient, args: readonly Buffer[]) => Reply | Promise<Reply>;
-  /**
-   * For a removal of a range that is too large for one step: reaches the same result in several, if its arguments allow
-   * that.
-   */
-  readonly inSteps?: {
-    readonly appliesTo: (args: readonly Buffer[]) => boolean;
-    readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
-  };
-  /** Set for a command that may be split if it names too many elements for one step (split-command.ts). */
+  /** Set for a command that a staged program runs in chunks if it names many elements (command-chunks.ts). */
   readonly elements?: RepeatedElements;
 }
 
@@ -55,7 +47,7 @@ export interface RepeatedElements {
   readonly check?: (args: readonly Buffer[], at: number) => unknown;
   /** Whether the handler sorts the elements to work page by page. It pauses, and so gets many more at a time. */
   readonly isSorted?: true;
-  /** Whether the reply is the sum of the replies to the steps, or the largest or last of them. */
+  /** Whether the reply is the sum of the replies to the chunks, or the largest or last of them. */
   readonly reply: 'sum' | 'max' | 'last';
 }
 
@@ -241,18 +233,6 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
   if (flags.includes('no_auth')) return undefined;
   if (flags.includes('admin')) return 'admin';
   return flags.includes('write') ? 'write' : 'read';
-}
-
-/**
- * Returns whether a command can be time-sliced like a long script. All writes to such a collection then wait for it,
- * whereas each write to a set or hash would restart it.
- */
-export function isTimeSliced(command: Command | undefined): boolean {
-  return (
-    command?.handler !== undefined &&
-    command.isDirect !== true &&
-    ['list', 'zset', 'geo', 'stream'].includes(command.group)
-  );
 }
 
 /**

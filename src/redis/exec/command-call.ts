@@ -1,5 +1,4 @@
 /** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
-import type { DcacheError } from '../../base/errors.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
@@ -9,7 +8,6 @@ import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { SingleCommand } from '../executor/single-command.js';
-import { retryCommandAtFullStore, runInSteps, countFallback } from '../fallback/index.js';
 import type { AccessKind } from '../ordering/write-order.js';
 import { withLookups } from '../program/lookup-report.js';
 import {
@@ -23,8 +21,8 @@ import {
 } from '../program/program.js';
 import { extractReply, YIELDED } from '../requests/command-reply.js';
 import { runDirect } from '../requests/direct-command.js';
-import { isDirectCall, runDirectTransaction } from '../requests/direct-transaction.js';
-import { isTooLarge, tryOneStep } from '../requests/program-request.js';
+import { isDirectCall, needsProgram, runDirectTransaction } from '../requests/direct-transaction.js';
+import { tryOneStep } from '../requests/program-request.js';
 import { sendStaged } from '../requests/staged-request.js';
 import { argumentBytes } from '../requests/unit-size.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
@@ -122,21 +120,13 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
     try {
       return await runDirect({ execute: ask }, this.command, this.args, this.client.node.service.activity);
     } catch (error) {
-      if (isTooLarge(error) && isFieldCommand(this.command)) return undefined;
+      if (isFieldCommand(this.command) && needsProgram(error, [this])) return undefined;
       throw error;
     }
   }
 
   async staged(ask: Ask): Promise<Reply> {
     return this.replyOf(await sendStaged(this.client, ask, this.keys, this.list, this.kind === 'read'));
-  }
-
-  unstaged(ask: Ask, refusal: DcacheError): Promise<Reply> {
-    return retryCommandAtFullStore(this.command, () => this.inSteps(ask), refusal);
-  }
-
-  protected inSteps(ask: Ask): Promise<Reply> {
-    return runInSteps(this, ask);
   }
 
   replyFor(replies: CommandReplies): Reply {
@@ -183,15 +173,5 @@ export class MultiKeyCall extends CommandCall {
     if (this.direct === undefined) return super.oneStep(ask);
     const replies = await runDirectTransaction(ask, [this.direct], [], this.client.node.service.activity);
     return typeof replies === 'object' ? (replies[0] ?? null) : undefined;
-  }
-
-  protected override async inSteps(ask: Ask): Promise<Reply> {
-    countFallback(this.client, 'keys');
-    return (this.options.runPerKey ?? runDirect)(
-      { execute: ask },
-      this.command,
-      this.args,
-      this.client.node.service.activity,
-    );
   }
 }

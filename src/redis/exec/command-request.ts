@@ -10,17 +10,17 @@ import { isHit } from '../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { CommandError, type Command } from '../definition/command.js';
 import { failureReply } from '../definition/error-replies.js';
-import { mayFreeMemory } from '../fallback/index.js';
 import { OrderedRequest } from '../ordering/ordered-request.js';
 import { answerBytes, SMALL_READ_BYTES } from '../ordering/connection-order.js';
 import { decodeReplies } from '../program/program.js';
 import { extractReply } from '../requests/command-reply.js';
 import { type Outcome, replyFrom } from '../requests/direct-command.js';
-import { encodedReplyOf, isStoreFull, isTooLarge } from '../requests/program-request.js';
+import { needsProgram } from '../requests/direct-transaction.js';
+import { encodedReplyOf, isTooLarge } from '../requests/program-request.js';
 import type { Reply, Protocol } from '../resp/replies.js';
 import { extractKeys } from '../spec/key-arguments.js';
 import { CommandCall } from './command-call.js';
-import { firstTier, isFieldCommand } from './plan-route.js';
+import { isFieldCommand } from './plan-route.js';
 
 /** A collection is copied from the store, and then into its reply. */
 const COLLECTION_COPIES = 2;
@@ -83,7 +83,7 @@ export abstract class CommandRequest extends OrderedRequest {
       const served = outcome instanceof DcacheError || this.isRepeated ? undefined : client.onResult(outcome);
       return served === undefined ? this.finish(reply) : void served.then(this.finish.bind(this, reply));
     }
-    this.escalate(command, args ?? [], outcome);
+    this.escalate(command, args ?? []);
   }
 
   /** If the value is in a pooled buffer, the parser has put nothing else there (I120 b). */
@@ -93,13 +93,12 @@ export abstract class CommandRequest extends OrderedRequest {
   }
 
   /** The command keeps its position in the ordering. The store may be in the middle of an operation. */
-  private escalate(command: Command, args: readonly Buffer[], outcome: Outcome): void {
+  private escalate(command: Command, args: readonly Buffer[]): void {
     const { client } = this;
     this.order?.onResent(this);
     void Promise.resolve(args)
       .then((all) => {
-        const type = firstTier(client, { bytes: isStoreFull(outcome) ? 0 : Infinity });
-        const call = new CommandCall(client, command, all, { type, keys: extractKeys(command, all) }, this);
+        const call = new CommandCall(client, command, all, { type: 'staged', keys: extractKeys(command, all) }, this);
         return call.runUnbatched(client.requests.sendImmediately);
       })
       .catch((error: unknown) => commandFailure(client, command, error))
@@ -118,10 +117,14 @@ export abstract class CommandRequest extends OrderedRequest {
     }
     if (command.isDirect === true) {
       // Later writes to the key may already follow one that has its position in the log.
-      const mayStage = isTooLarge(outcome) && !this.hasLogPosition && isFieldCommand(command);
+      const mayStage =
+        outcome instanceof DcacheError &&
+        !this.hasLogPosition &&
+        isFieldCommand(command) &&
+        needsProgram(outcome, [{ command }]);
       return mayStage ? undefined : replyFrom(command, args, [outcome], activity);
     }
-    if (isTooLarge(outcome) || (isStoreFull(outcome) && mayFreeMemory(command))) return undefined;
+    if (isTooLarge(outcome)) return undefined;
     if (outcome instanceof DcacheError) throw outcome;
     const replies = decodeReplies(encodedReplyOf(outcome));
     return replies === 'tooLarge' ? undefined : extractReply(replies);

@@ -25,7 +25,7 @@ const COUNTED_KEYS: Chunking = { start: 0, width: 1, reply: 'sum' };
 const LOOKUPS: Chunking = { start: 1, width: 1, reply: 'list' };
 const PUSHES: Chunking = { start: 1, width: 1, reply: 'last' };
 
-/** The commands that have no `elements`, because they may be divided only within an atomic unit. */
+/** The commands that have no `elements` in their row. */
 const BY_NAME: ReadonlyMap<string, Chunking> = new Map([
   ['del', COUNTED_KEYS],
   ['unlink', COUNTED_KEYS],

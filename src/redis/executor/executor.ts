@@ -27,8 +27,7 @@ import { checkElementSizes } from '../definition/element-size.js';
 import { failureReply } from '../definition/error-replies.js';
 import { type ScriptScope, textOf } from '../program/program.js';
 import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
-import { OK, type Reply, replyBytes } from '../resp/replies.js';
-import type { DeliveryQuota } from '../spec/delivery-quota.js';
+import { OK, type Reply } from '../resp/replies.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
 import { inDatabase, extractKeys } from '../spec/key-arguments.js';
 import { mayCreateKeys } from '../spec/unstorable-keys.js';
@@ -46,7 +45,7 @@ interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
 }
 
 /** Accounts for the work of commands. Each function may throw to stop the program. */
-export interface Meter extends Pick<KeyListener, 'admitsWholeRead' | 'onLargeElements'> {
+export interface Meter extends Pick<KeyListener, 'onWholeRead' | 'onLargeElements'> {
   /** If set, a command that is too large aborts all of them instead of producing an error reply. */
   readonly refusesLarge: boolean;
   readonly isPauseDue?: boolean;
@@ -62,7 +61,6 @@ export interface ExecutorDeps {
   /** The commands by lower-case name. */
   readonly table: ReadonlyMap<string, Command>;
   readonly overlay: TransactionOverlay;
-  readonly quota: DeliveryQuota;
   readonly declared: DeclaredKeys;
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
@@ -102,7 +100,6 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   readonly random: () => number;
   readonly nowMs: number;
   readonly expiredUpToMs: number;
-  readonly quota: DeliveryQuota;
   readonly indexesGroups = true;
   readonly canBeStaged = true;
   readonly overlay: TransactionOverlay;
@@ -120,7 +117,6 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.deps = deps;
     this.nowMs = Math.floor(deps.overlay.nowMs);
     this.expiredUpToMs = Math.floor(deps.overlay.expiredUpToMs);
-    this.quota = deps.quota;
     this.random = deps.overlay.remote?.random ?? Math.random;
     this.overlay = deps.overlay;
     this.events = deps.events;
@@ -156,8 +152,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     return this.deps.meter.isPauseDue === true;
   }
 
-  admitsWholeRead(bytes: number, isString: boolean): boolean {
-    return this.deps.meter.admitsWholeRead(bytes, isString);
+  onWholeRead(bytes: number): void {
+    this.deps.meter.onWholeRead(bytes);
   }
 
   prepare(work: Paced<unknown>): void {
@@ -255,9 +251,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.overlay.isProbing = PROBES.has(command.name);
   }
 
-  /** @throws DeliveryTooLarge if the reply of a consumer command exceeds the quota. */
   protected finishCommand(reply: Reply): Reply {
-    if (this.command?.delivers !== undefined && !this.isStaged) this.quota.onDelivered(replyBytes(reply));
     this.command = undefined;
     this.deps.lookups.endCommand(true);
     this.overlay.endCommand();

@@ -1,12 +1,15 @@
 /**
  * Decides whether the writes of a request may use the memory reserve, which keeps consumers working at the memory limit. The rules are
  * those by which Redis lets a command pass `maxmemory`: the command lacks the `denyoom` flag, or it belongs to a script whose first write
- * lacks it, or to a script that declares `allow-oom`.
+ * lacks it, or to a script that declares `allow-oom`. Unlike in Redis, the moves between lists may use it too.
  */
 import { type Command, word } from '../definition/command.js';
 
 /** Called for each write command of one script or list of commands. */
 export type OnWrite = (command: Command, words: readonly Buffer[]) => void;
+
+/** These are the pops of a reliable queue, which could not be drained without them. */
+const LIST_MOVES: ReadonlySet<string> = new Set(['lmove', 'blmove', 'rpoplpush', 'brpoplpush']);
 
 export class MemoryClaim {
   /** False once any script or command of the request is one that Redis refuses at the limit. */
@@ -32,5 +35,6 @@ export class MemoryClaim {
 /** @param words The command's name and arguments. */
 function deniesOom({ name, flags }: Command, words: readonly Buffer[]): boolean {
   // Redis flags the subcommands of XGROUP one by one.
-  return name === 'xgroup' ? word(words, 1).startsWith('create') : flags.includes('denyoom');
+  if (name === 'xgroup') return word(words, 1).startsWith('create');
+  return flags.includes('denyoom') && !LIST_MOVES.has(name);
 }

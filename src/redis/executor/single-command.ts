@@ -185,12 +185,9 @@ function isPush({ command: { group, flags } }: SingleCommand): boolean {
 /** It is thrown often enough that a stack trace would cost more than the command. */
 const NEEDS_OVERLAY = new Error('the command needs an overlay');
 
-const QUOTA: CommandContext['quota'] = {
-  allow(wanted) {
-    if (wanted > THRESHOLDS.singleCommandElements) throw NEEDS_OVERLAY;
-    return wanted;
-  },
-};
+function checkCount(count: number): void {
+  if (count > THRESHOLDS.singleCommandElements) throw NEEDS_OVERLAY;
+}
 
 const ignoreEvent: CommandContext['notify'] = () => undefined;
 
@@ -211,7 +208,7 @@ function borrowedBytesOf(name: string): Uint8Array {
 class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   readonly keyspace: Keyspace = this;
   readonly random = Math.random;
-  readonly quota = QUOTA;
+  readonly checkCount = checkCount;
   readonly canBeStaged = false;
   readonly key: Uint8Array;
   readonly nowMs: number;

@@ -229,7 +229,7 @@ export function decodeListedScript(
   return { script: { program, readsOnly: flag?.[0] === 1 }, keys: words.slice(3) };
 }
 
-/** Returns whether the bytes are a list of commands, without the prefix of a batch, a long script or a delivery limit. */
+/** Returns whether the bytes are a list of commands, without the prefix of a batch. */
 export function isCommandList(program: Uint8Array): boolean {
   return program[0] === LIST_TAG + 2 || program[0] === LIST_TAG + 3;
 }
@@ -369,20 +369,13 @@ function readKeyState(reader: ByteReader): SeenKey {
   return { key, version, expiresAtMs: expiry === 0 ? null : expiry - 1 };
 }
 
-/** The result of a script that may succeed if it is time-sliced (store/scripts.ts). */
+/** The result of a script that may succeed as a staged batch. */
 export const TOO_LARGE_FOR_STEP = fromLatin1(
   '-ERR the script takes too much time and was stopped, over many keys or elements; nothing is done\r\n',
 );
 
 /** The outcome byte of a command list, which precedes the replies. */
-const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
-
-/** Returns the size of the longest argument of a script or command list. */
-export function maxArgumentBytes(program: Uint8Array): number {
-  const decoded = decodeProgram(program);
-  const words = 'commands' in decoded ? decoded.commands.flat() : decoded.args;
-  return words.reduce((longest: number, { length }) => Math.max(longest, length), 0);
-}
+const OUTCOME = { tooLarge: 0, done: 1, changed: 2 } as const;
 
 /** Returns whether a script or a command list was stopped for its size, so that another way to run it may succeed. */
 export function isTooLargeResult(encodedReply: Uint8Array): boolean {
@@ -391,34 +384,12 @@ export function isTooLargeResult(encodedReply: Uint8Array): boolean {
   return bytesEqual(encodedReply, TOO_LARGE_FOR_STEP);
 }
 
-/** Precedes a program that has a delivery limit, after the marker of a long script if there is one. */
-const LIMIT_TAG = 130;
+/** The prefixes with which release 0.11.0 repeats a program, in time slices or with fewer elements, in a full store. */
+const RETRY_TAGS: readonly (number | undefined)[] = [129, 130];
 
-export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Array {
-  return new ByteWriter(program.length + 8).uint8(LIMIT_TAG).varint(limit).raw(program).finish();
-}
-
-/**
- * Reverses `withDeliveryLimit`, and returns a view of the program. The limit is Infinity if there is none.
- * @throws MalformedBytes
- */
-export function splitDeliveryLimit(bytes: Uint8Array): { readonly program: Uint8Array; readonly limit: number } {
-  if (bytes[0] !== LIMIT_TAG) return { program: bytes, limit: Infinity };
-  const reader = new ByteReader(bytes.subarray(1));
-  return { limit: reader.varint(), program: reader.raw(reader.remaining) };
-}
-
-/**
- * Encodes the result of a program whose delivery limit cut no command short. The program has no effect, because it
- * would be refused as before.
- */
-export function encodeLimitUnused(largestDelivery: number): Uint8Array {
-  return new ByteWriter().uint8(OUTCOME.limitUnused).varint(largestDelivery).finish();
-}
-
-/** Reverses `encodeLimitUnused`. Returns undefined for any other result. */
-export function decodeLimitUnused(encodedReply: Uint8Array): number | undefined {
-  return encodedReply[0] === OUTCOME.limitUnused ? new ByteReader(encodedReply.subarray(1)).varint() : undefined;
+/** Such a program is answered as too large. Its sender then reports the first refusal, which is `OOM`. */
+export function isFullStoreRetry(program: Uint8Array): boolean {
+  return RETRY_TAGS.includes(program[0]);
 }
 
 /** Returns what `encodeReplies` writes before the replies, each of which is preceded by its length. */

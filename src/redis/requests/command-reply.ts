@@ -5,13 +5,6 @@ import { CommandError } from '../definition/command.js';
 import type { CommandReplies } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
 
-export class TooLargeForOneStep extends CommandError {
-  constructor() {
-    const max = LIMITS.maxTransactionBytes;
-    super(`ERR the command would read or write more than ${max} bytes atomically; nothing was changed`);
-  }
-}
-
 /** The reply when nothing was popped because other clients have waited longer for the available elements. */
 export const YIELDED: Reply = { type: 'null-array' };
 
@@ -20,7 +13,12 @@ export const YIELDED: Reply = { type: 'null-array' };
  * @throws CommandError if the command was too large.
  */
 export function extractReply(replies: CommandReplies): Extract<Reply, { readonly type: 'encoded' }> {
-  if (replies === 'tooLarge') throw new TooLargeForOneStep();
+  if (replies === 'tooLarge') {
+    const max = LIMITS.maxTransactionBytes;
+    throw new CommandError(
+      `ERR the command would read or write more than ${max} bytes atomically; nothing was changed`,
+    );
+  }
   if (replies === 'changed') throw new DcacheError('INTERNAL', 'a transaction without watched keys cannot conflict');
   return { type: 'encoded', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
 }

@@ -15,10 +15,19 @@ import { failureReply } from '../definition/error-replies.js';
 import type { Reply } from '../resp/replies.js';
 import { extractKeys } from '../spec/key-arguments.js';
 import { replyFrom, requestsOf } from './direct-command.js';
+import { isStoreFull, isTooLarge } from './program-request.js';
 
 /** Returns whether the command can be part of a direct transaction. */
 export function isDirectCall({ command, args }: QueuedCommand): boolean {
   return command.isDirect === true && extractKeys(command, args).every(isStorableKey);
+}
+
+/**
+ * Returns whether a program may succeed where the store has refused these direct commands. In a full store, only a
+ * program may use the reserve (I177).
+ */
+export function needsProgram(error: unknown, calls: readonly Pick<QueuedCommand, 'command'>[]): boolean {
+  return isTooLarge(error) || (isStoreFull(error) && calls.every(({ command }) => !command.flags.includes('denyoom')));
 }
 
 /** @param queued Direct commands whose keys are all in the same hash slot. */
@@ -37,7 +46,7 @@ export async function runDirectTransaction(
     const answer = key && (await ask({ type: 'transaction', key, unchanged, requests }));
     if (answer?.type === 'transaction') ({ replies } = answer);
   } catch (error) {
-    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    if (needsProgram(error, queued)) return 'tooLarge';
     throw error;
   }
   if (replies === null) return 'changed';

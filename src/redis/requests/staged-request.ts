@@ -2,7 +2,6 @@
  * Sends a program as a staged batch (docs/internals/staged-batches.md). The request names only the first key, so the RPC
  * server checks only that key and the user's role. This module checks the other keys.
  */
-import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
@@ -11,23 +10,16 @@ import { asStagedProgram } from '../../protocol/staged-program.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { type CommandList, isTooLargeResult, pendingCommands } from '../program/program.js';
-import { sendProgram, isStoreFull } from './program-request.js';
+import { sendProgram } from './program-request.js';
 import { limitError, limitRefusal } from './unit-size.js';
 
 /** The size of a reply is not known in advance. This also limits how many staged requests a node has in flight. */
 const EXPECTED_REPLY_BYTES = 4 * 1024 * 1024;
 
-/** Distinguishes the refusal of a staged batch from that of one step, because smaller steps may still fit. */
-export class NoMemoryToStage extends DcacheError {
-  constructor(cause: DcacheError) {
-    super('STORE_FULL', cause.message, { cause });
-  }
-}
-
 /**
  * Returns the program's encoded result.
  * @param keys All declared and watched keys: at least one.
- * @throws NoMemoryToStage, or DcacheError VALUE_TOO_LARGE above the limits.
+ * @throws DcacheError VALUE_TOO_LARGE above the limits.
  */
 export async function sendStaged(
   client: RedisClient,
@@ -40,11 +32,9 @@ export async function sendStaged(
     const staged = await inSlices(checkAndEncode(client, keys, program));
     return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys });
   };
-  const encodedReply = await client
-    .inTurn(() => client.memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length))
-    .catch((error: unknown) => {
-      throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
-    });
+  const encodedReply = await client.inTurn(() =>
+    client.memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length),
+  );
   if (isTooLargeResult(encodedReply))
     throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
   return encodedReply;

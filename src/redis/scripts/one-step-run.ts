@@ -17,14 +17,13 @@ import {
   type CommandList,
   decodeProgram,
   type Program,
-  splitDeliveryLimit,
+  isFullStoreRetry,
   textOf,
   LazyProgram,
 } from '../program/program.js';
 import { type BatchedProgram, decodeBatch, encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import { type PublishedMessage, withMessages } from '../program/published.js';
 import type { Reply } from '../resp/replies.js';
-import { DeliveryQuota, DeliveryTooLarge } from '../spec/delivery-quota.js';
 import { ReplyTooLarge, luaReply } from './lua-replies.js';
 import type { EntryPoint, LuaRuntime } from './lua-runtime.js';
 import { type EngineDeps, keyText, type ProgramRun, abortedResult, TOO_LARGE, withUnstorable } from './program-run.js';
@@ -46,13 +45,13 @@ function needsStaging(): never {
 }
 
 export class OneStepRun {
-  protected readonly engine: EngineDeps;
-  protected readonly run: ProgramRun;
-  protected readonly lua: LuaRuntime;
-  protected readonly bounds: ScriptLimits;
+  private readonly engine: EngineDeps;
+  private readonly run: ProgramRun;
+  private readonly lua: LuaRuntime;
+  private readonly bounds: ScriptLimits;
   /** The remaining budget of the request: steps for scripts, and bytes for command lists. */
-  protected stepsLeft: number;
-  protected bytesLeft: number = LIMITS.maxScriptMemoryBytes;
+  private stepsLeft: number;
+  private bytesLeft: number = LIMITS.maxScriptMemoryBytes;
 
   constructor(engine: EngineDeps, run: ProgramRun, lua: LuaRuntime, bounds: ScriptLimits) {
     this.engine = engine;
@@ -76,28 +75,21 @@ export class OneStepRun {
     }
   }
 
-  protected abortResult(error: unknown): ScriptReply {
+  private abortResult(error: unknown): ScriptReply {
     const isTooLarge =
       error instanceof NeedsStaging ||
       error instanceof ScriptAborted ||
       error instanceof ReplyTooLarge ||
-      error instanceof DeliveryTooLarge ||
       (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE');
     return isTooLarge ? TOO_LARGE : this.run.failure(error);
-  }
-
-  /** Sets the program's delivery limit, and returns the program without it. */
-  protected takeDeliveryLimit(bytes: Uint8Array): Uint8Array {
-    const { program, limit } = splitDeliveryLimit(bytes);
-    if (limit !== Infinity) this.run.quota = new DeliveryQuota(limit);
-    return program;
   }
 
   private runRequest(script: Script, keys: readonly Uint8Array[]): ScriptReply {
     const { readsOnly } = script;
     if (script instanceof LazyProgram) return this.runOne(script, readsOnly, keys);
     if (script instanceof LazyBatch) return this.runAll(script.programs, readsOnly, keys);
-    const program = this.takeDeliveryLimit(script.program);
+    const { program } = script;
+    if (isFullStoreRetry(program)) return TOO_LARGE;
     const batch = decodeBatch(program);
     if (batch === undefined) return this.runOne({ program, readsOnly }, readsOnly, keys);
     return this.runAll(batch, readsOnly, keys);
@@ -136,7 +128,7 @@ export class OneStepRun {
     return { encodedReply: encodeBatchResults(all), isStopped: false };
   }
 
-  protected listRun(list: CommandList, readsOnly: boolean, keys: readonly Uint8Array[]): ListRun {
+  private listRun(list: CommandList, readsOnly: boolean, keys: readonly Uint8Array[]): ListRun {
     const access = { declared: new DeclaredKeys(keys), readsOnly };
     return {
       executor: new Executor(this.run.listDeps(access, this.listMeter(list), list.commands.length)),
@@ -155,8 +147,8 @@ export class OneStepRun {
     try {
       const { entry, host } = this.prepare(program, source, readsOnly, keys, published);
       try {
-        const value = interpreter.run(entry.run, { steps: this.stepsLeft, bytes: this.maxLuaBytes }, entry.parameters);
-        return withMessages(luaReply(value, program.protocol, host.protocol, this.maxReplyBytes), published);
+        const value = interpreter.run(entry.run, { steps: this.stepsLeft, bytes: this.bounds.bytes }, entry.parameters);
+        return withMessages(luaReply(value, program.protocol, host.protocol, LIMITS.maxTransactionBytes), published);
       } finally {
         this.stepsLeft = interpreter.machine.stepsLeft;
       }
@@ -166,7 +158,7 @@ export class OneStepRun {
   }
 
   /** Gives a script its keys, its arguments and its commands. */
-  protected prepare(
+  private prepare(
     program: Program,
     source: string,
     readsOnly: boolean,
@@ -184,17 +176,7 @@ export class OneStepRun {
     return { entry, host: (this.lua.host = this.hostFor(new Executor(deps))) };
   }
 
-  // The remaining members define the budget. unstaged-run.ts overrides them for long scripts.
-
-  protected get maxLuaBytes(): number {
-    return this.bounds.bytes;
-  }
-
-  protected get maxReplyBytes(): number {
-    return LIMITS.maxTransactionBytes;
-  }
-
-  protected hostFor(executor: Executor): ScriptHost {
+  private hostFor(executor: Executor): ScriptHost {
     return {
       protocol: 2,
       log: this.engine.log,
@@ -203,14 +185,14 @@ export class OneStepRun {
     };
   }
 
-  protected listMeter({ commands }: CommandList): Meter {
+  private listMeter({ commands }: CommandList): Meter {
     for (const { length } of commands) if (length > MAX_COMMAND_ARGS) needsStaging();
     return this.meterOf((bytes, fields) => {
       if ((this.bytesLeft -= bytes + fields * FIELD_BYTES) < 0) needsStaging();
     });
   }
 
-  protected scriptMeter(): Meter {
+  private scriptMeter(): Meter {
     const { machine } = this.lua.interpreter;
     return this.meterOf((bytes, fields) => machine.step(workSteps(bytes, fields)));
   }
@@ -221,7 +203,7 @@ export class OneStepRun {
       // The staged run finds out whether the limit was one of this route, or a real error.
       refusesLarge: true,
       onBytes,
-      admitsWholeRead: needsStaging,
+      onWholeRead: needsStaging,
       onLargeElements: needsStaging,
       onPause: () => onBytes(0, ITEMS_PER_SLICE),
       onCommandEnd() {

@@ -1,5 +1,5 @@
 /**
- * Holds the state of one run of a program that is the same on every route: its delivery quota, memory claim, events and
+ * Holds the state of one run of a program that is the same on every route: its memory claim, events and
  * key lists. The routes add their limits (script-runner.ts, staged-run.ts).
  */
 import { NO_ITEMS } from '../../base/short-lists.js';
@@ -21,10 +21,9 @@ import { KeyLists } from '../executor/key-lists.js';
 import { MemoryClaim } from '../executor/memory-claim.js';
 import { ProgramLookups } from '../executor/program-lookups.js';
 import { lookupsHeader, withLookups } from '../program/lookup-report.js';
-import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
+import { type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
 import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
-import { DeliveryQuota } from '../spec/delivery-quota.js';
 import { errorText } from './lua-replies.js';
 import type { ScriptLog } from './redis-library.js';
 import type { InternalErrors } from '../../service/containment/internal-errors.js';
@@ -42,7 +41,7 @@ export interface EngineDeps {
   readonly clusterId: () => string;
   readonly isExpiryPaused: () => boolean;
   readonly features: () => Features;
-  /** Compiles a long script for later runs in one step, if it fits their cache. */
+  /** Compiles a large script for later runs in one step, if it fits their cache. */
   precompile(source: string): Paced<void>;
 }
 
@@ -59,7 +58,6 @@ class BatchMustSplit extends Error {}
 
 export class ProgramRun {
   readonly overlay: TransactionOverlay;
-  quota = new DeliveryQuota();
   /** Undefined while there are no subscribers. */
   private readonly events: KeyEvent[] | undefined;
   private readonly engine: EngineDeps;
@@ -111,7 +109,6 @@ export class ProgramRun {
     return {
       table: this.engine.table,
       overlay: this.overlay,
-      quota: this.quota,
       declared,
       scope: undefined,
       isReadOnly: readsOnly,
@@ -139,7 +136,6 @@ export class ProgramRun {
     return {
       table: this.engine.table,
       overlay: this.overlay,
-      quota: this.quota,
       declared,
       scope: scope && {
         database: scope.database,
@@ -175,12 +171,7 @@ export class ProgramRun {
    * @param hasHeader Whether the result begins with `lookupsHeader`.
    */
   finishReply(answer: ScriptReply, hasHeader = false): ScriptReply {
-    const { limit, isReached, largest } = this.quota;
-    // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
-    const isLimitUnused = limit !== Infinity && !isReached;
-    const { encodedReply: result, isStopped } = this.unlessListsMissing(
-      isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
-    );
+    const { encodedReply: result, isStopped } = this.unlessListsMissing(answer);
     const { events, woken } = this;
     const needsHeader = !hasHeader && !isStopped;
     const counted = needsHeader ? withLookups(result, this.lookups) : result;

@@ -18,7 +18,7 @@ export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn'>;
 export interface ScriptHost {
   /** Executes a command. A failure is returned as an error reply. */
   command(words: readonly Buffer[]): Reply;
-  /** Works like `command`, for a time-sliced script. */
+  /** Works like `command`, for a staged script. */
   commandTimeSliced(words: readonly Buffer[]): Paced<Reply>;
   readonly log: ScriptLog;
   /** The protocol version of the commands' replies. */

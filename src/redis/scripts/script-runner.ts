@@ -12,7 +12,6 @@ import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/trans
 import type { KeyRequest, Script, SeenKey } from '../../protocol/requests.js';
 import type {
   SingleCommandResult,
-  LongScript,
   ScriptReply,
   ScriptEngine,
   ScriptKind,
@@ -34,7 +33,6 @@ import { type EngineDeps, ProgramRun } from './program-run.js';
 import type { ScriptLog } from './redis-library.js';
 import { STAGED_LIMITS, type StagedLimits } from './staged-budget.js';
 import { StagedRunner } from './staged-run.js';
-import { UnstagedRun } from './unstaged-run.js';
 import { InternalErrors } from '../../service/containment/internal-errors.js';
 
 /** The branch cache limits only the number of its keys. */
@@ -113,13 +111,6 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
 
   kill(kind: ScriptKind): boolean {
     return [...this.staged].filter((runner) => runner.tryKill(kind)).length > 0;
-  }
-
-  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, remote?: RemoteKeys): LongScript {
-    const [lua, overlay] = [new LuaRuntime(true), new TransactionOverlay(this.isExpiryPaused)];
-    if (remote !== undefined) lua.seed(remote.random);
-    overlay.begin(read, nowMs, true, remote);
-    return new UnstagedRun(this, new ProgramRun(this, overlay), lua, this.bounds).beginLong(request);
   }
 
   *precompile(source: string): Paced<void> {

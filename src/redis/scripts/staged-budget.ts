@@ -35,9 +35,6 @@ const FIELD_BYTES = 300;
 /** Stops a staged program without any effect. A script cannot catch this. */
 export class LimitExceeded extends Error {}
 
-/** Signals a limit that a consumer may meet by delivering less. */
-export class SizeExceeded extends LimitExceeded {}
-
 export class StagedBudget implements Meter {
   readonly refusesLarge = false;
   /** The work of commands since the last pause, in interpreter steps. */
@@ -81,10 +78,9 @@ export class StagedBudget implements Meter {
     this.onBytes(0, 0);
   }
 
-  admitsWholeRead(bytes: number): boolean {
+  onWholeRead(bytes: number): void {
     this.checkBytes('reads', bytes);
     this.checkMemory(bytes);
-    return true;
   }
 
   onLargeElements(): void {
@@ -102,19 +98,19 @@ export class StagedBudget implements Meter {
 
   checkMemory(requestedBytes: number): void {
     if (this.memory.isExhausted(requestedBytes))
-      throw new SizeExceeded('the request takes too much memory and was stopped');
+      throw new LimitExceeded('the request takes too much memory and was stopped');
   }
 
   checkBytes(verb: 'reads' | 'writes' | 'returns', bytes: number): void {
     const { maxBytes } = this.limits;
     if (bytes > maxBytes)
-      throw new SizeExceeded(`the request ${verb} more than ${maxBytes} bytes, the limit of an atomic unit`);
+      throw new LimitExceeded(`the request ${verb} more than ${maxBytes} bytes, the limit of an atomic unit`);
   }
 
   checkItems(noun: 'keys' | 'commands', count: number): void {
     const { maxItems } = this.limits;
     if (count > maxItems)
-      throw new SizeExceeded(`the request has more than ${maxItems} ${noun}, the limit of an atomic unit`);
+      throw new LimitExceeded(`the request has more than ${maxItems} ${noun}, the limit of an atomic unit`);
   }
 
   private checkUsage(): void {

@@ -23,29 +23,19 @@ import {
   type Program,
   readCommand,
   repliesHeader,
-  splitDeliveryLimit,
   textOf,
 } from '../program/program.js';
 import { type PublishedMessage, writeMessages } from '../program/published.js';
 import { PacedOutput } from '../resp/paced-output.js';
 import type { Reply } from '../resp/replies.js';
-import { DeliveryQuota } from '../spec/delivery-quota.js';
 import { checkSourceSize } from './compiled-scripts.js';
 import { errorText, LuaReplyEncoder } from './lua-replies.js';
 import { LuaRuntime } from './lua-runtime.js';
 import { textsOf } from './lua-values.js';
-import {
-  type Access,
-  type EngineDeps,
-  keyText,
-  ProgramRun,
-  abortedResult,
-  TOO_LARGE,
-  withUnstorable,
-} from './program-run.js';
+import { type Access, type EngineDeps, keyText, ProgramRun, abortedResult, withUnstorable } from './program-run.js';
 import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
-import { LimitExceeded, SizeExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
+import { LimitExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
 
 /** Limits what a script does where it cannot pause, as in a metamethod. */
 const SLICE_LIMITS: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
@@ -126,10 +116,8 @@ export class StagedRunner {
 
   private *resultOf(attempt: Attempt): Paced<StagedResult> {
     const { run } = attempt;
-    const { program, limit } = splitDeliveryLimit(this.script.program);
     const access: Access = { declared: this.declared, readsOnly: this.script.readsOnly };
-    run.quota = new DeliveryQuota(limit, true);
-    const decoded = (this.decoded ??= yield* decodeProgramPaced(program));
+    const decoded = (this.decoded ??= yield* decodeProgramPaced(this.script.program));
     const output = yield* 'text' in decoded
       ? this.runScript(attempt, decoded, access)
       : this.runList(attempt, decoded, access);
@@ -249,7 +237,6 @@ function* isOutdated(executor: StagedExecutor, { watched, yields = [] }: Encoded
 }
 
 function abortResult(run: ProgramRun, error: unknown): ScriptReply {
-  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.finishReply(TOO_LARGE);
   if (error instanceof LimitExceeded) return abortedResult(error.message);
   if (!(error instanceof ScriptAborted)) return run.failure(error);
   const where = error.reason === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';

@@ -75,11 +75,6 @@ export interface CommandSpec {
   readonly isDirect?: true;
   /** Marks a handler whose only write replaces one key with its result. */
   readonly storesResult?: true;
-  /**
-   * Marks a consumer command, whose handler uses the delivery quota. If the whole result cannot be atomic, `upToCount`
-   * returns fewer elements, and `wholeCount` takes the rest in further steps.
-   */
-  readonly delivers?: 'upToCount' | 'wholeCount';
   /** By default, each key counts that a `readonly`, direct or storing command reads, and none of another command. */
   readonly lookups?: LookupRule | ((args: readonly Buffer[]) => LookupRule);
   /** Returns whether the command reads keys whose names it builds from a pattern. May throw a CommandError. */

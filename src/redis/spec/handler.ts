@@ -8,7 +8,6 @@ import type { Keyspace } from '../../core/store/keyspace.js';
 import { ALWAYS, type EventClass } from '../../protocol/requests.js';
 import type { StreamWriter } from '../../core/types/stream.js';
 import type { Reply } from '../resp/replies.js';
-import type { DeliveryQuota } from './delivery-quota.js';
 
 export interface CommandContext extends StreamWriter {
   readonly keyspace: Keyspace;
@@ -16,7 +15,6 @@ export interface CommandContext extends StreamWriter {
   readonly nowMs: number;
   /** Expiry times up to this one have passed. It is `nowMs`, except on an overlay while expiry is paused. */
   readonly expiredUpToMs: number;
-  readonly quota: Pick<DeliveryQuota, 'allow'>;
   /** Whether the command is part of a staged program, where the limits of one step do not apply. */
   readonly isStaged?: boolean;
   /** Whether the command runs on an overlay and is staged if it is large. */
@@ -28,6 +26,8 @@ export interface CommandContext extends StreamWriter {
    * the transaction or script. It is absent where the handler's pauses bound the work.
    */
   charge?(bytes: number): void;
+  /** Called before a command takes this many elements. The fast path throws if they are too many for it. */
+  checkCount?(count: number): void;
   /** Reports memory that the command has taken beyond the values that it reads and writes. */
   hold?(bytes: number): void;
   /** Emits a keyspace event, which is published once the command's writes are committed. */
@@ -80,7 +80,7 @@ export function* mapRequests<Item, Result>(
   return made;
 }
 
-/** Returns the context for a handler that runs away from its keys. It has no delivery limit and emits no events. */
+/** Returns the context for a handler that runs away from its keys. It emits no events. */
 export function remoteContext(keyspace: Keyspace): CommandContext {
   return {
     keyspace,
@@ -90,7 +90,6 @@ export function remoteContext(keyspace: Keyspace): CommandContext {
     get expiredUpToMs() {
       return Date.now();
     },
-    quota: { allow: (wanted) => wanted },
     indexesGroups: false,
     canBeStaged: false,
     random: Math.random,

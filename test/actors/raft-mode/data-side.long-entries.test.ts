@@ -14,13 +14,13 @@ import type { Entry } from '../../../src/core/raft/types.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
-import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
+import { setAndDelete } from '../../support/last-deletes.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
@@ -28,7 +28,6 @@ import { localContainment } from '../../support/containment.js';
 
 const JOBS = 5_000;
 const LAST_JOB = `job${JOBS}`;
-const DRAIN = `redis.call('SET', KEYS[1], 'drained') for i = 1, ${JOBS} do redis.call('DEL', 'job' .. i) end return 1`;
 
 const LEADING: ClusterView = {
   nodeId: 'n1' as NodeId,
@@ -121,15 +120,10 @@ function valueIn(reply: KvReply | undefined): string | null | undefined {
   return reply?.type === 'get' ? reply.value && Buffer.from(reply.value).toString() : undefined;
 }
 
-/** Sends the long script and confirms it, so that it starts. */
-async function drain(): Promise<() => KvReply | undefined> {
-  const request = scripted(DRAIN, { keys: ['state'], scope: {} });
-  const reply = ask({
-    ...request,
-    script: { program: asLongProgram(request.script.program), readsOnly: false },
-  });
-  await commit();
-  return reply;
+/** Proposes the entry in which a leader of release 0.11.0 logged a script that deletes all jobs. */
+function drain(): () => KvReply | undefined {
+  const jobs = Array.from({ length: JOBS }, (_, i) => `job${i + 1}`);
+  return ask(setAndDelete('state', 'drained', jobs, log.length + 1));
 }
 
 /** Commits all proposals, and answers the read-index requests. */
@@ -153,19 +147,19 @@ function runAllIterations(): void {
   while (iterations.length > 0) runIteration();
 }
 
-test('the deletes of a long script take several iterations, and it is answered after the last', async () => {
-  const script = await drain();
+test('its deletes take several iterations, and it is answered after the last', async () => {
+  const script = drain();
   await commit();
   runIteration();
   expect(stateMachine.store.stats().keys).toBeGreaterThan(2);
   expect(script()).toBeUndefined();
   runAllIterations();
-  expect(replyOf(script())).toBe(':1\r\n');
+  expect(script()).toMatchObject({ replies: [{ applied: true }] });
   expect(stateMachine.store.stats().keys).toBe(2);
 });
 
 test('other keys are read meanwhile, and no read sees a partial result', async () => {
-  await drain();
+  drain();
   await commit();
   const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
   const count = ask({ type: 'count' });
@@ -179,7 +173,7 @@ test('other keys are read meanwhile, and no read sees a partial result', async (
 });
 
 test('a read-only script waits for the whole entry, because it may read keys that it does not declare', async () => {
-  await drain();
+  drain();
   await commit();
   const text = `return redis.call('EXISTS', '${LAST_JOB}')`;
   const script = ask(scripted(text, { keys: ['other'], scope: {}, readsOnly: true }));
@@ -192,7 +186,7 @@ test('a read-only script waits for the whole entry, because it may read keys tha
 
 test('a read that depends only on earlier entries sees no partial result either', async () => {
   const index = log.length;
-  await drain();
+  drain();
   await scheduler.settle();
   const last = ask(get(LAST_JOB));
   await scheduler.settle();
@@ -206,11 +200,10 @@ test('a read that depends only on earlier entries sees no partial result either'
 });
 
 test('writes are proposed after it, so that reads need not wait for them', async () => {
-  await drain();
-  await scheduler.settle();
-  const write = ask(set(LAST_JOB));
+  drain();
   const before = log.length;
   await commit();
+  const write = ask(set(LAST_JOB));
   await commit();
   expect(log).toHaveLength(before + 1);
   runAllIterations();
@@ -220,7 +213,7 @@ test('writes are proposed after it, so that reads need not wait for them', async
 });
 
 test('a snapshot is taken after it', async () => {
-  await drain();
+  drain();
   await commit();
   side.onEvents([{ type: 'snapshot-due' }]);
   runAllIterations();
@@ -229,7 +222,7 @@ test('a snapshot is taken after it', async () => {
 });
 
 test('a replica that applies it in one step has the same state', async () => {
-  await drain();
+  drain();
   await commit();
   runAllIterations();
   const replica = new StateMachine(new SegmentKvStore());
@@ -238,7 +231,7 @@ test('a replica that applies it in one step has the same state', async () => {
 });
 
 test('nothing is deleted if another entry precedes it in the log', async () => {
-  await drain();
+  drain();
   await scheduler.settle();
   const between = { term: 1, index: log.length + 1, type: 'normal', data: new Uint8Array() } as const;
   log.push(between);

@@ -13,7 +13,6 @@ import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import type { ScriptEngine } from '../../../src/core/store/scripts.js';
-import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
@@ -153,17 +152,4 @@ test('a script that throws fails alone, and the others of its key take effect on
     value: Uint8Array.from(Buffer.from('2')),
   });
   expect(scopes()).toEqual(['request']);
-});
-
-test('a time-sliced script that throws does not hold up the next one', async () => {
-  const long = (): KvRequest => {
-    const request = increment();
-    return { ...request, script: { program: asLongProgram(request.script.program), readsOnly: false } };
-  };
-  const beginLong = engine.beginLong.bind(engine);
-  engine.beginLong = (...all) => {
-    engine.beginLong = beginLong;
-    return Object.assign(beginLong(...all), { step: fail });
-  };
-  expect(await outcomesOf(long(), long())).toEqual([FAILED, 'transaction']);
 });

@@ -13,14 +13,13 @@ import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
-import { asLongProgram } from '../../../src/protocol/programs.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { withLookups } from '../../../src/redis/program/lookup-report.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
-import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cache.js';
+import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { newestStore } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
@@ -276,18 +275,6 @@ describe('a read-only script', () => {
     expect([await ttlAfter(400), await ttlAfter(1_050)]).toEqual([':600\r\n', undefined]);
     expect(forwarded).toMatchObject([{ type: 'transaction', requests: [{ type: 'inspect' }] }]);
   });
-
-  test('runs on the leader if it is time-sliced, and is not logged there', async () => {
-    const request = scripted(GET, READ_ONLY);
-    const long = { ...request, script: { program: asLongProgram(request.script.program), readsOnly: true } };
-    const script = execute(long);
-    expect([await iteration(), script()]).toEqual([[], undefined]);
-    await confirm();
-    expect([await iteration(), script()]).toEqual([[], NIL]);
-    follow();
-    execute(long);
-    expect(forwarded).toEqual([long]);
-  });
 });
 
 describe('a script that turns out to write nothing', () => {
@@ -356,34 +343,6 @@ describe('a script that turns out to write nothing', () => {
     await commit(await iteration(), 2);
     await confirm();
     expect(script()).toBeUndefined();
-  });
-});
-
-describe('a long script', () => {
-  test('lets writes pass, restarts after one to its key, and delays scripts for that key', async () => {
-    const long = execute(longIncrement());
-    await iteration();
-    router.onEvent({ type: 'read-ready', ticket: readTickets.pop() ?? 0, index: applied });
-    const all = [long, ...[increment(), scripted(INCR, K)].map(execute)];
-    await commit(await iteration());
-    expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
-    await commit(await iteration());
-    await commit(await iteration());
-    expect(all.map((each) => each())).toEqual([':2\r\n', '1', ':3\r\n']);
-  });
-
-  test('has no effect if another entry precedes it in the log, and runs again', async () => {
-    const script = execute(longIncrement());
-    await confirm();
-    const proposals = await iteration();
-    router.onEvent({
-      type: 'committed',
-      entries: [{ term: 1, index: ++applied, type: 'normal', data: new Uint8Array() }],
-    });
-    await commit(proposals);
-    expect(script()).toBeUndefined();
-    await commit(await iteration());
-    expect(script()).toBe(':1\r\n');
   });
 });
 

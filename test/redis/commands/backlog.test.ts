@@ -1,6 +1,5 @@
 /** Tests that consumers make progress with any backlog: standalone, in transactions and in scripts. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { DcacheError } from '../../../src/base/errors.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../../support/redis-replies.js';
@@ -121,51 +120,6 @@ test.each([
     expect(await lastReply(client, `${{ list: 'LLEN', set: 'SCARD', zset: 'ZCARD' }[type]} q`)).toBe(10);
   },
 );
-
-test.each([
-  ['list', 'RPOP q', '2', 201_000, 1],
-  ['list', 'BLMPOP 1 2 none q RIGHT COUNT', '3', 201_000, 1],
-  ['set', 'SPOP q', '3', 1_500, 6_000],
-  ['zset', 'ZPOPMAX q', '2', 1_500, 6_000],
-  ['zset', 'ZMPOP 2 none q MAX COUNT', '3', 1_500, 6_000],
-] as const)(
-  'at a full store, a large pop of a %s takes several steps: %s, RESP%s',
-  async (type, line, protocol, count, bytes) => {
-    await fill(type, count, bytes);
-    await client.ask('HELLO', protocol);
-    cache.lacksMemoryToStage = true;
-    let requests = 0;
-    onRequest = () => void requests++;
-    const popped = elementsOf(await lastReply(client, `${line} ${count - 10}`));
-    expect(requests).toBeGreaterThan(5);
-    if (type === 'set') expect(new Set(popped).size).toBe(count - 10);
-    else expect(popped).toEqual(numbers(count).slice(10).reverse());
-    expect(await lastReply(client, `${{ list: 'LLEN', set: 'SCARD', zset: 'ZCARD' }[type]} q`)).toBe(10);
-  },
-);
-
-test.each(['after WATCH', 'in a script'] as const)(
-  'at a full store, %s a long list is drained in order',
-  async (context) => {
-    await fill('list', 201_000, 1);
-    cache.lacksMemoryToStage = true;
-    expect(await drain(() => CONTEXTS[context]('LPOP q 1000000'))).toEqual(numbers(201_000));
-  },
-);
-
-test('a stepwise pop returns the elements popped so far when a later step is refused', async () => {
-  await fill('set', 1_500, 6_000);
-  cache.lacksMemoryToStage = true;
-  onRequest = (request) => {
-    // Only the client's own command names the whole count.
-    const isFollowUp = request.type === 'transaction' && !Buffer.from(request.script?.program ?? []).includes('1500');
-    if (isFollowUp) throw new DcacheError('SHUTTING_DOWN', 'the node stops');
-  };
-  const popped = elementsOf(await lastReply(client, 'SPOP q 1500'));
-  expect(popped.length).toBeGreaterThan(0);
-  expect(popped.length).toBeLessThan(1_500);
-  expect(await lastReply(client, 'SCARD q')).toBe(1_500 - popped.length);
-});
 
 test('SPOP takes a member of a set of a few large ones', async () => {
   await fill('set', 2, 600_000);

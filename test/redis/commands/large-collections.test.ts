@@ -3,8 +3,10 @@
  * step.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { tooLargeForFullStore } from '../../../src/actors/data/reserve-refusals.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/base/slots.js';
+import { isStaged } from '../../../src/protocol/programs.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { requestBytes } from '../../../src/protocol/request-sizes.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
@@ -96,16 +98,15 @@ test.each([
   ['XADD k # f', 'XTRIM k MAXLEN 10', ':1490', 'XRANGE k - + COUNT 1', ' 1490.'],
   ['ZADD k #', 'ZREMRANGEBYRANK k 1 -11', ':1489', 'ZRANGE k 1 1', ' 1490.'],
 ])(
-  'after %s, %s gives the same result in steps if a full store refuses it',
+  'after %s, %s is staged if a full store cannot take it in one step',
   async (adding, removal, encodedReply, read, found) => {
     await fill(adding);
     beforeRequest = () => {
-      // The first request is the batch of both commands, and the second is the removal by itself, which is then
-      // tried once more without staging.
-      if (requests.length <= 3) throw new DcacheError('STORE_FULL', 'no memory is free for the pages');
+      // The first request is the batch of both commands, and the second is the removal by itself.
+      if (requests.length <= 2) throw tooLargeForFullStore();
     };
     expect(await lines(removal, read)).toEqual([encodedReply, expect.stringContaining(found)]);
-    expect(requests.length).toBeGreaterThan(7);
+    expect(requests.map(isStaged)).toEqual([false, false, true, false]);
   },
 );
 
@@ -184,19 +185,18 @@ describe('pipelined commands', () => {
   });
 });
 
-describe.each([false, true])('of a list of 100,000 elements (full store: %s)', (isFull) => {
+describe('of a list of 100,000 elements', () => {
   beforeEach(async () => {
     const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
     for (let at = 0; at < elements.length; at += 1_000)
       await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
-    [cache.pauses, cache.lacksMemoryToStage] = [0, isFull];
+    cache.pauses = 0;
   });
 
   test.each<readonly [string, string, string, string]>([
     ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
     ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
-    // Only a removal does without staging.
-    ...(isFull ? [] : [['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'] as const]),
+    ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
   ])('%s is time-sliced', async (command, reply, question, answer) => {
     expect(await lines(command)).toEqual([reply]);
     expect(cache.pauses).toBeGreaterThan(10);

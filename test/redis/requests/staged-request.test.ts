@@ -4,7 +4,7 @@ import { DcacheError, type ErrorCode } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { finished } from '../../../src/base/paced.js';
 import { DEFAULT_USER, type Role } from '../../../src/core/cluster/users/users.js';
-import { isLongScript, isStaged } from '../../../src/protocol/programs.js';
+import { isScripted, isStaged } from '../../../src/protocol/programs.js';
 import { asStagedProgram, splitStagedProgram } from '../../../src/protocol/staged-program.js';
 import { type CommandList, encodeCommands, pendingCommands } from '../../../src/redis/program/program.js';
 import { Access } from '../../../src/service/access.js';
@@ -19,14 +19,16 @@ let client: RedisSocket;
 let routes: string[];
 /** The error with which staged batches are refused. */
 let refusal: ErrorCode | undefined;
+let refusesDirect: boolean;
 
 beforeEach(async () => {
   const cache = new EmptyCache();
-  [access, routes, refusal] = [new Access(), [], undefined];
+  [access, routes, refusal, refusesDirect] = [new Access(), [], undefined, false];
   port = await FakeRedisPort.open(async (request) => {
     await Promise.resolve();
-    routes.push(isStaged(request) ? 'staged' : isLongScript(request) ? 'sliced' : 'step');
+    routes.push(isStaged(request) ? 'staged' : 'step');
     if (refusal !== undefined && isStaged(request)) throw new DcacheError(refusal, 'refused');
+    if (refusesDirect && !isScripted(request)) throw new DcacheError('STORE_FULL', 'refused');
     const reply = cache.answer(request);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     return reply;
@@ -134,14 +136,25 @@ describe.each(['STORE_FULL', 'VALUE_TOO_LARGE'] as const)('a transaction that is
   );
 });
 
-test('a store without memory for staging still pops and deletes, but adds nothing in steps', async () => {
-  await run('MSET *; SADD s *; RPUSH l ~ ~');
-  refusal = 'STORE_FULL';
-  expect(await run('SADD t *')).toMatch(/^-OOM/);
-  expect(await run('DEL *')).toBe(2_500);
-  expect(await run('SREM s *')).toBe(5_000);
-  expect(await run("EVAL return(#redis.call('LPOP',KEYS[1],2)) 1 l")).toBe(2);
-  expect(await run('DBSIZE')).toBe(0);
+test.each(['SADD t *', 'DEL * s', 'SREM s *', 'LPOP l 2', "EVAL return(#redis.call('LPOP',KEYS[1],2)) 1 l"])(
+  'without memory for staging, %s is refused whole',
+  async (line) => {
+    await run('MSET *; SADD s *; RPUSH l ~ ~');
+    refusal = 'STORE_FULL';
+    expect(await run(line)).toMatch(/^-OOM/);
+    expect([await run('DBSIZE'), await run('SCARD s'), await run('LLEN l')]).toEqual([2_502, 5_000, 2]);
+  },
+);
+
+test.each([
+  ['SREM s a', 1, ['step', 'staged']],
+  ['MULTI; SREM s a; SREM s b; EXEC', [1, 1], ['step', 'step']],
+  ['SADD s c', expect.stringMatching(/^-OOM/), ['step']],
+  ['MULTI; SREM s a; SADD s c; EXEC', expect.stringMatching(/^-OOM/), ['step']],
+])('a full store that refuses a direct command gets a program only for a removal: %s', async (lines, reply, tiers) => {
+  await run('SADD s a b');
+  [routes, refusesDirect] = [[], true];
+  expect([await run(lines), routes]).toEqual([reply, tiers]);
 });
 
 test.each([

@@ -5,17 +5,10 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { finished } from '../../../src/base/paced.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
-import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { isWrite, type KeyRequest, type KvRequest, type Script } from '../../../src/protocol/requests.js';
-import type { LongScript, ScriptReply } from '../../../src/core/store/scripts.js';
-import {
-  asLongProgram,
-  isLongScript,
-  isScripted,
-  isStaged,
-  type ScriptedTransaction,
-} from '../../../src/protocol/programs.js';
+import type { ScriptReply } from '../../../src/core/store/scripts.js';
+import { isScripted, isStaged, type ScriptedTransaction } from '../../../src/protocol/programs.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { splitStagedProgram } from '../../../src/protocol/staged-program.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
@@ -55,14 +48,6 @@ export function scripted(
   return { type: 'transaction', key, unchanged: [], requests, script: { program, readsOnly } };
 }
 
-/** Reads `k`, is busy for several event-loop iterations, and increments it. */
-export function longIncrement(): ScriptedTransaction {
-  const text =
-    "local old = redis.call('GET', KEYS[1]) or 0 for i = 1, 500000 do end redis.call('SET', KEYS[1], old + 1) return old + 1";
-  const request = scripted(text, { keys: ['k'] });
-  return { ...request, script: { program: asLongProgram(request.script.program), readsOnly: false } };
-}
-
 /** The reply of a script, as text. */
 export function replyOf(reply: KvReply | undefined): string {
   return reply?.type === 'transaction'
@@ -82,9 +67,7 @@ export class EmptyCache {
   readonly store: SegmentKvStore;
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
-  /** Whether it refuses staged batches that write, as a full store does. */
-  lacksMemoryToStage = false;
-  /** The number of pauses that time-sliced scripts have made. */
+  /** The number of pauses that staged programs have made. */
   pauses = 0;
   private readonly watch: KeyWatch;
 
@@ -113,27 +96,14 @@ export class EmptyCache {
     return isWatchOfMiss(request) ? this.watch.misses.answer(request.key, reply, '') : reply;
   }
 
-  private runOnOverlay(request: ScriptedTransaction): ScriptReply & ReturnType<LongScript['effects']> {
-    const { store, engine, nowMs } = this;
-    const read: ReadKey = (part) => store.read(part, nowMs);
-    if (!isLongScript(request)) {
-      engine.begin(read, nowMs, true);
-      return { ...engine.run(request.script, request.requests), unchanged: engine.seen, requests: engine.changes() };
-    }
-    const long = engine.beginLong(request, read, nowMs);
-    let answer = long.step();
-    for (; answer === undefined; answer = long.step()) this.pauses++;
-    long.release();
-    return { ...answer, ...long.effects() };
-  }
-
   private executeScripted(request: ScriptedTransaction): { readonly encodedReply: Uint8Array } {
-    const { store, nowMs } = this;
+    const { store, engine, nowMs } = this;
     const { requests } = request;
     store.advanceTime(nowMs);
     if (isStaged(request)) return this.runStaged(request.script);
-    const { encodedReply, isStopped, unchanged, requests: changes } = this.runOnOverlay(request);
-    const effects = { unchanged, requests: changes };
+    engine.begin((part) => store.read(part, nowMs), nowMs, true);
+    const { encodedReply, isStopped } = engine.run(request.script, requests);
+    const effects = { unchanged: engine.seen, requests: engine.changes() };
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
       const reply = store.apply({ type: 'transaction', key, ...effects });
@@ -146,7 +116,6 @@ export class EmptyCache {
   /** Runs, stages and applies a batch as a Raft leader does, but at once and so without locks. */
   private runStaged({ program: bytes, readsOnly }: Script): ScriptReply {
     const { store, nowMs } = this;
-    if (this.lacksMemoryToStage && !readsOnly) throw new DcacheError('STORE_FULL', 'no memory is free for the batch');
     const { keys, program } = finished(splitStagedProgram(bytes));
     const staged = this.engine.openStaged({ program, readsOnly }, keys);
     const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS);

@@ -73,10 +73,12 @@ describe('a staged program is stopped without effect', () => {
     expect(new StagedCache().limit({ maxItems: 1 }).list([], [['PING'], ['PING']])).toContain('more than 1 commands');
   });
 
-  test('so that a consumer can request less', () => {
+  test('if a pop reads too much', () => {
     const cache = new StagedCache();
     cache.list(['k'], [['RPUSH', 'k', ...MANY]]);
-    expect(cache.limit({ maxBytes: 9_000 }).list(['k'], [['LPOP', 'k', 5_000]])).toBe('tooLarge');
+    expect(cache.limit({ maxBytes: 9_000 }).list(['k'], [['LPOP', 'k', 5_000]])).toMatch(
+      /reads more than 9000 bytes.* nothing was changed/,
+    );
   });
 
   test('at its time limit, also within a list', () => {

@@ -2,16 +2,14 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
-import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { SimNode } from '../node.js';
 import { countByDictionary } from '../compressed-records.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
-import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import { FAULT_FREE_RAFT } from './calm-parameters.js';
-import { A, B, type Director, processOf, type Scenario, setOf } from './director.js';
+import { A, type Director, processOf, type Scenario, setOf } from './director.js';
 
 function restartEmpty(node: SimNode): void {
   node.crash();
@@ -187,29 +185,5 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'the leader changes while clients are blocked': [
     { ...FAULT_FREE_RAFT, workload: { ...FAULT_FREE_RAFT.workload, names: ['queue'], queueWorkers: 8 } },
     async (sim) => void (await handOver(sim)),
-  ],
-
-  'a write commits after a time-sliced script has read its key': [
-    FAULT_FREE_RAFT,
-    async (sim) => {
-      // The log entry of a time-sliced program does not name the versions of the keys that it deletes, except the first.
-      const request = commandsRequest(
-        [A, B].map(fromLatin1),
-        [
-          ['get', A],
-          ['getdel', B],
-        ],
-        false,
-      );
-      const script = { ...request.script, program: asLongProgram(request.script.program) };
-      for (let i = 0; i < 20; i++) {
-        await sim.ask(sim.leader, setOf(B, 'old'));
-        const scripted = sim.pass(1).then(() => processOf(sim.leader).execute({ ...request, script }, 1_000, false));
-        await sim.pass(i / 8);
-        await sim.ask(sim.leader, setOf(B, 'new'));
-        const taken = repliesIn(await scripted)?.[1];
-        sim.expect('I27: a time-sliced script is atomic', await sim.exec(`get ${B}`), [taken === 'old' ? 'new' : null]);
-      }
-    },
   ],
 };

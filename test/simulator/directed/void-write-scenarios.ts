@@ -5,9 +5,8 @@ import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { liftEntry, triggerEntry } from '../../../src/core/cluster/containment/strikes.js';
 import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
-import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { encodeProgram } from '../../../src/redis/program/program.js';
+import { setAndDelete } from '../../support/last-deletes.js';
 import { ApplyBugs } from '../apply-bugs.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
@@ -238,16 +237,14 @@ export const VOID_WRITE_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
-  'a time-sliced delete fails': [
-    FAULT_FREE_RAFT,
+  'a time-sliced delete of release 0.11.0 fails': [
+    STEADY,
     async (sim) => {
       const bugs = new ApplyBugs(sim.world);
       for (const key of [A, BAD, B]) await sim.ask(sim.leader, setOf(key, 'old'));
-      const text = Buffer.from(`redis.call('SET', KEYS[1], '1') for i = 2, 4 do redis.call('DEL', KEYS[i]) end`);
-      const request = programOf([`del ${C} ${A} ${BAD} ${B}`]);
-      const program = asLongProgram(encodeProgram({ text, args: [], protocol: 2 }));
       bugs.planted.add(({ write, key }) => write?.type === 'delete' && key === BAD);
-      const outcome = await outcomeOf(sim, { ...request, script: { ...request.script, program } });
+      const index = planeOf(sim.leader).stateMachine.appliedIndex + 1;
+      const outcome = await outcomeOf(sim, setAndDelete(C, '1', [A, BAD, B], index));
       sim.expect('I163: the script may have been applied', outcome, 'INTERNAL');
       await untilRebuilt(sim, bugs);
       await expectEverywhere(sim, 'only the key stays', { [C]: '1', [A]: null, [BAD]: 'QUARANTINED', [B]: null });

@@ -391,14 +391,6 @@ export const MUTATIONS = [
     put: 'onApplied(this.isLeader() && term > 0 &&',
   },
   {
-    name: 'long-script-deaf-to-changes',
-    scenario: 'a write commits after a time-sliced script has read its key',
-    breaks: 'I27: a time-sliced script restarts when a key that it has seen changes',
-    file: 'src/actors/data/long-scripts.ts',
-    find: 'if (this.inProgress?.script.isInvalidated === true) this.drop();',
-    put: 'if (this.inProgress?.script.isInvalidated === true && !this.isReady) this.drop();',
-  },
-  {
     name: 'read-only-script-unconfirmed',
     breaks: 'I39: a read-only script runs once its read index is applied',
     file: 'src/actors/raft-mode/raft-router.ts',

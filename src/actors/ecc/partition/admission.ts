@@ -18,6 +18,7 @@ import { carriedBytesOf, type MeasureSet } from '../../../core/store/operations/
 import { OVERWRITE_RESERVE_SHARE } from '../../../core/store/reclaim/memory-limiter.js';
 import { isBulkSet, type KeyWrite } from '../../../protocol/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
+import { tooLargeForFullStore } from '../../data/reserve-refusals.js';
 
 /** How long a member's memory report counts as fresh. */
 const REPORT_AGE_MS = 50;
@@ -74,8 +75,6 @@ export class Admission {
   private lastNotFullAtMs = DISTANT_PAST_MS;
   /** The last time since then that fresh reports showed a full member. */
   private confirmedFullAtMs = DISTANT_PAST_MS;
-  /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
-  private reserveUsedBytes = 0;
   /** The fewest live bytes that a write has found since writes were last allowed to grow. */
   private fullAtBytes = Infinity;
 
@@ -108,7 +107,9 @@ export class Admission {
     if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return 'now';
     // Its sets are sent again one by one, and then find out what still fits (I157 c).
     if (isBulkSet(request) && cost.grows && memory.pressure === 'full') return noSpaceForBulkSet();
+    const mayBeStaged = knownCost === undefined && mayUseReserve(request);
     if (bytes > this.deps.largestWriteBytes()) {
+      if (mayBeStaged) return tooLargeForFullStore();
       return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
     this.ask(cost, firstWaitAtMs, nowMs);
@@ -116,6 +117,7 @@ export class Admission {
     if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
     if (!isFull && memory.hasDeferredBytes) return lateCleaning();
     if (!isFull && (memory.pressure === 'none' || !memory.isKnownSince(nowMs - SILENCE_MS))) return lateGrant();
+    if (mayBeStaged) return tooLargeForFullStore();
     if (memory.addressSpace.isShort) return this.refuseForAddressSpace();
     return this.refuse(
       bytes,
@@ -138,14 +140,7 @@ export class Admission {
 
   /** Records that writes may grow the data. */
   onNoPressure(): void {
-    this.reserveUsedBytes = 0;
     this.fullAtBytes = Infinity;
-  }
-
-  /** Records how much a write that may use the reserve has changed the partition's live bytes. */
-  onConsumerWrite(growthBytes: number): void {
-    if (this.deps.primary.memory.pressure === 'none') return;
-    this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);
   }
 
   /** A write that is about to be refused asks only for fresh reports, since its grant would tie up the slack. */
@@ -164,8 +159,7 @@ export class Admission {
     if (memory.pressure === 'relieving' && this.canRestoreSlack(cost.bytes)) return cost;
     const measured = costOfWrite(store, request, wallMs, this.measure);
     if (measured.lengthens !== false) return measured;
-    const grownBytes = store.partition.table.liveBytes + (measured.growthBytes ?? 0) - this.fullAtBytes;
-    const fits = grownBytes <= OVERWRITE_RESERVE_SHARE * memory.consumerReserveBytes;
+    const fits = this.grownBytesAfter(measured) <= OVERWRITE_RESERVE_SHARE * memory.consumerReserveBytes;
     return fits ? { ...measured, grows: false } : measured;
   }
 
@@ -183,10 +177,14 @@ export class Admission {
 
   /** Growth that fits the reserve for consumers is admitted like a write that does not grow. */
   private afterReserve(request: KeyWrite, cost: WriteCost): WriteCost {
-    if (request.type !== 'transaction' || request.mayUseReserve !== true) return cost;
-    const { consumerReserveBytes } = this.deps.primary.memory;
-    const fits = this.reserveUsedBytes + (cost.growthBytes ?? 0) <= consumerReserveBytes;
+    if (!mayUseReserve(request)) return cost;
+    const fits = this.grownBytesAfter(cost) <= this.deps.primary.memory.consumerReserveBytes;
     return fits ? { bytes: cost.bytes, grows: false } : cost;
+  }
+
+  /** Returns how much of the reserve is in use after a write. It is measured, because estimates would drift (I177 c). */
+  private grownBytesAfter({ growthBytes = 0 }: WriteCost): number {
+    return Math.max(0, this.deps.primary.store.partition.table.liveBytes - this.fullAtBytes) + growthBytes;
   }
 
   private hasSpaceFor({ bytes, grows }: WriteCost, waitedMs: number): boolean {
@@ -250,6 +248,10 @@ export class Admission {
     const { policy } = this.deps.primary.store.limiter;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }
+}
+
+function mayUseReserve(request: KeyWrite): boolean {
+  return request.type === 'transaction' && request.mayUseReserve === true;
 }
 
 /** Returns evenly spaced blocks of a value. */

@@ -64,12 +64,10 @@ export class FastPath implements StampedReader {
   }
 
   /** Returns whether the write could be logged at once, given the memory. */
-  mayWrite({ type, key }: KeyWrite): boolean {
+  mayWrite({ key }: KeyWrite): boolean {
     const { primary, service, slowPath } = this;
     if (service.hasEnded || service.isDraining || this.deps.isImpaired()) return false;
-    if (!primary.serving || primary.isFull || primary.isDiskFull || slowPath.locks.blocks(key, false)) return false;
-    // A set never waits for a long script, but restarts it (I27).
-    return type === 'set' || !slowPath.runsLongScript;
+    return primary.serving && !primary.isFull && !primary.isDiskFull && !slowPath.locks.blocks(key, false);
   }
 
   /** Returns false, without side effects, if the request needs the slow path. */

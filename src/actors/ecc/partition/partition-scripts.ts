@@ -5,31 +5,26 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import { NO_ITEMS } from '../../../base/short-lists.js';
 import { isApplied } from '../../../protocol/completions.js';
-import { ALL_DATABASES } from '../../../protocol/databases.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../../protocol/replies.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import { type KeyRequest, type KeyWrite, type KvRequest, mayChange } from '../../../protocol/requests.js';
-import { KeyNeeded, type LongScript, noScripts, type ScriptReply } from '../../../core/store/scripts.js';
-import { isLongScript, isScripted, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
+import { KeyNeeded, noScripts, type ScriptReply } from '../../../core/store/scripts.js';
+import { isScripted, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
-import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { type ReservationWaits, waitedMsOf } from '../../data/reservation-waits.js';
 import type { Coordinator } from '../transactions/coordinator.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
 import type { Decisions, KeyedRequest } from './decisions.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
-import { internalFailure } from '../../../base/errors.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
 interface SharedSteps {
   readonly locks: PartitionLocks;
   readonly reservations: ReservationWaits;
   attempt(pending: PendingRequest): void;
-  parkForRetry(pending: PendingRequest): void;
   tryAdmit(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
-  onConsumerWrite(growthBytes: number): void;
   recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   newestOf(request: KeyedRequest): number;
 }
@@ -53,7 +48,6 @@ export class PartitionScripts {
   private readonly service: Serving;
   private readonly steps: SharedSteps;
   private readonly coordinator: Coordinator;
-  private readonly long: LongScripts;
   /** The keys that each script needed but that were not available locally. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
 
@@ -62,22 +56,6 @@ export class PartitionScripts {
     this.deps = deps;
     this.service = service;
     this.steps = steps;
-    this.long = new LongScripts(
-      deps.scheduler,
-      () => service.onProgress(),
-      (error) => {
-        deps.boundary.record(error);
-        return internalFailure(false);
-      },
-    );
-  }
-
-  get hasLongScript(): boolean {
-    return this.long.isInProgress;
-  }
-
-  isUsedByLongScript(key: Uint8Array): boolean {
-    return this.long.hasSeen(key);
   }
 
   /** Passes a program to the coordinator, unless it should first be tried within this partition. */
@@ -93,11 +71,6 @@ export class PartitionScripts {
   isOwn(key: Uint8Array): boolean {
     const { routes, partition } = this.deps.transactions;
     return routes.numberOf(key) === partition;
-  }
-
-  /** Abandons a running script, which has had no effect. */
-  end(): void {
-    this.long.drop();
   }
 
   /**
@@ -132,7 +105,6 @@ export class PartitionScripts {
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
-    if (this.long.mustWait(request)) return this.steps.parkForRetry(pending);
     const needed = this.keysNeeded.get(pending);
     if (needed !== undefined) this.removeLost(needed, nowMs);
     const read: ReadKey = (part) => {
@@ -142,17 +114,10 @@ export class PartitionScripts {
         throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
-    const isLong = isLongScript(request);
-    const { clockOffsetMs } = this.deps.primary.store;
-    const wallMs = nowMs - clockOffsetMs;
-    let answer: (ScriptReply & Partial<ReturnType<LongScript['effects']>>) | undefined;
+    let answer: ScriptReply;
     try {
-      if (isLong)
-        answer = this.long.take(pending, request, clockOffsetMs, () => scripts.beginLong(request, read, wallMs));
-      else {
-        scripts.begin(read, wallMs, true);
-        answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
-      }
+      scripts.begin(read, nowMs - this.deps.primary.store.clockOffsetMs, true);
+      answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
     } catch (error) {
       if (error instanceof KeyReserved) return this.steps.reservations.park(pending, error.key);
       if (!(error instanceof KeyNeeded)) throw error;
@@ -160,15 +125,11 @@ export class PartitionScripts {
         ? this.fetchPart(pending, error.part)
         : this.coordinator.submit(pending, request, error.key);
     }
-    if (answer === undefined) return this.steps.parkForRetry(pending);
     const { encodedReply, events = NO_ITEMS, isStopped, mayUseReserve } = answer;
     const done: KvReply = { type: 'transaction', replies: NO_ITEMS, encodedReply };
     if (isStopped) return pending.done(done);
-    const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
-    const refusal = isLong ? tooManyChanges(requests.length) : undefined;
-    if (refusal !== undefined) return pending.failed(refusal);
-    // A time-sliced script omits its deletes of missing keys.
-    if (isLong) decisions.misses.invalidateDatabase(ALL_DATABASES);
+    const unchanged = scripts.seen;
+    const requests = scripts.changes();
     for (const part of requests) if (decisions.recordsNeeded(part).length > 0) return this.fetchPart(pending, part);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     const write = mayUseReserve ? { mayUseReserve, ...effects } : effects;
@@ -182,8 +143,6 @@ export class PartitionScripts {
   private executeScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
     const { primary, decisions, scheduler } = this.deps;
     if (!this.steps.tryAdmit(pending, write, nowMs)) return;
-    const { table } = primary.store.partition;
-    const liveBytesBefore = table.liveBytes;
     const execute = (): KvReply => {
       primary.store.tick(nowMs, 0);
       const reply = decisions.write(this.deps.compress(onlyWriteOf(write, decisions) ?? write));
@@ -193,17 +152,13 @@ export class PartitionScripts {
       () => primary.recorded(pending.writeId, write.key, execute, pending.attempt),
       true,
     );
-    if (write.mayUseReserve === true) this.steps.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys was evicted or has expired.
       return scheduler.nextIteration(() => this.steps.attempt(pending));
     }
     if (index > 0 && mayChange(pending.request)) pending.enter('applying');
-    // A time-sliced script does not list all the keys that it has read.
-    if (isLongScript(pending.request)) this.deps.holds?.recalls.extendToAllKeys();
     this.steps.recordWrite(write, result, nowMs);
-    const dependsOn =
-      index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.steps.newestOf(write);
+    const dependsOn = index > 0 ? index : this.steps.newestOf(write);
     this.service.respond(pending, result, dependsOn, index > 0);
     if (pending.mayHaveApplied && isApplied(result)) pending.onPlaced();
   }

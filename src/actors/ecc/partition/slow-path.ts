@@ -135,7 +135,6 @@ export class SlowPath {
 
   end(): void {
     this.uploads.end();
-    this.scripts.end();
     this.locks.end();
   }
 
@@ -230,10 +229,6 @@ export class SlowPath {
     if (needed.length === 0) return true;
     this.service.records.fetch(pending, needed, () => this.attempt(pending));
     return false;
-  }
-
-  isUsedByLongScript(key: Uint8Array): boolean {
-    return this.scripts.isUsedByLongScript(key);
   }
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
@@ -381,15 +376,6 @@ export class SlowPath {
       { bytes, grows: false },
       { sinceMs, timeoutMs: LIMITS.defaultRequestTimeoutMs, nowMs: this.deps.scheduler.nowMs() },
     );
-  }
-
-  /** Whether a time-sliced script is in progress, for which the commands on its keys must wait. */
-  get runsLongScript(): boolean {
-    return this.scripts.hasLongScript;
-  }
-
-  onConsumerWrite(growthBytes: number): void {
-    this.admission.onConsumerWrite(growthBytes);
   }
 
   /** Holds a write of the given cost until memory is available. */

@@ -16,7 +16,7 @@ import type { RemoteKeys } from '../../../core/store/overlay/overlay-key.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import type { KeyEvent, KeyRequest } from '../../../protocol/requests.js';
 import type { ScriptReply, ScriptEngine } from '../../../core/store/scripts.js';
-import { isLongScript, type ScriptedTransaction } from '../../../protocol/programs.js';
+import type { ScriptedTransaction } from '../../../protocol/programs.js';
 import { FetchedKeys, tooLarge } from '../../locked-keys/fetched-keys.js';
 import { readSnapshot } from '../../locked-keys/key-snapshots.js';
 import { Conflict } from '../../staged/key-source.js';
@@ -25,7 +25,7 @@ import type { DerivedKeys } from './derived-keys.js';
 import { type LockMode, type Message, NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
-/** Beyond this, a program that can be staged gives up, because each of its runs blocks the node. */
+/** Beyond this, a program gives up and is staged, because each of its runs blocks the node. */
 const MAX_UNSTAGED_RUNS = 16;
 /** Programs that take longer together run one by one. */
 const MAX_SHARED_RUN_MS = 100;
@@ -41,8 +41,6 @@ export interface AttemptDeps {
   readonly lockTimeoutMs: number;
   /** See `ScriptEngine.run`. */
   readonly waitedMs: number;
-  /** Whether the sender of a program that is refused as too large sends it again as a staged batch. */
-  readonly mayEscalate: boolean;
   readonly routes: PartitionRoutes;
   readonly engine: ScriptEngine;
   readonly scheduler: Scheduler;
@@ -111,12 +109,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     await fetch();
     if (!deps.scheduler.work.hasTime()) await this.pause();
     const nowMs = deps.wallMs();
-    const long = requests.find(isLongScript);
     let runs = 0;
-    const runPrograms = (): Run | Promise<Run> => {
-      if (deps.mayEscalate && ++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
+    const runPrograms = (): Run => {
+      if (++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
       deps.metrics.counter('transactionSteps', { step: 'run' }).add(requests.length);
-      return long === undefined ? this.run(requests, nowMs) : this.runLong(long, nowMs);
+      return this.run(requests, nowMs);
     };
     // Other requests are served between runs, even if all partitions are local.
     const run = await keys.runUntilValid(runPrograms, fetch, () => this.pause());
@@ -205,17 +202,6 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     return { answers, writes: engine.changes(), usedKeys: engine.seen.map(({ key }) => key) };
   }
 
-  private async runLong(request: ScriptedTransaction, nowMs: number): Promise<Run> {
-    const script = this.deps.engine.beginLong(request, this.keys.read, nowMs, this.remoteKeys());
-    try {
-      let answer = script.step();
-      for (; answer === undefined; answer = script.step()) await this.pause();
-      return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests, usedKeys: [] };
-    } finally {
-      script.release();
-    }
-  }
-
   private remoteKeys(): RemoteKeys {
     return this.keys.asRemote(this.deps.seed, this);
   }
@@ -223,8 +209,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
   private async fetchMisses(programs: number): Promise<void> {
     const { home, keys } = this;
-    if (keys.size > (this.deps.mayEscalate ? THRESHOLDS.unstagedKeys : LIMITS.maxCrossPartitionKeys))
-      throw tooLarge('read');
+    if (keys.size > THRESHOLDS.unstagedKeys) throw tooLarge('read');
     this.deps.metrics.counter('transactionSteps', { step: 'round' }).add();
     const readsOf = this.byPartition(keys.takeReads(programs));
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {

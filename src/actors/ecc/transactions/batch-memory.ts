@@ -54,8 +54,11 @@ export interface PartitionDemand {
   readonly capacityBytes: number;
 }
 
-/** Returns the refusal of a batch that some node could not hold even if it evicted everything else. */
-export function capacityRefusal(demands: readonly PartitionDemand[]): DcacheError | undefined {
+/**
+ * Returns the refusal of a batch that some node could not hold even if it evicted everything else.
+ * @param slackBytes What the batch may use beyond a node's capacity, even if the node has nothing to evict.
+ */
+export function capacityRefusal(demands: readonly PartitionDemand[], slackBytes: number): DcacheError | undefined {
   // Only primaries report their capacity.
   const assumedBytes = Math.max(...demands.map(({ capacityBytes }) => capacityBytes));
   for (const node of new Set(demands.flatMap(({ nodes }) => nodes))) {
@@ -69,7 +72,7 @@ export function capacityRefusal(demands: readonly PartitionDemand[]): DcacheErro
     }
     const keptBytes = [...keptByGroup.values()].reduce((sum, bytes) => sum + bytes, 0);
     const capacityBytes = demands.find(({ nodes }) => nodes[0] === node)?.capacityBytes ?? assumedBytes;
-    if (neededBytes > 0 && keptBytes + neededBytes > capacityBytes) return cannotFit(neededBytes, keptBytes);
+    if (neededBytes > slackBytes + Math.max(0, capacityBytes - keptBytes)) return cannotFit(neededBytes, keptBytes);
   }
   return undefined;
 }

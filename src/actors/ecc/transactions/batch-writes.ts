@@ -46,8 +46,6 @@ interface ApplyState {
   /** The most writes in the next entry, and the records that have been decoded for it. */
   maxWrites: number;
   hold?: RecordHold | undefined;
-  /** The change of the partition's live bytes by the steps so far. */
-  growthBytes: number;
   waitsForMemorySinceMs?: number | undefined;
 }
 
@@ -108,7 +106,6 @@ export class BatchWrites {
       primary.setNote(batchNoteName(lockset.id), batch.headNote(intent));
     });
     partition.transactions.metrics.counter('stagedEntries', { phase: 'stage' }).add();
-    if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
     // The client is answered before the steps are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const each of keys) service.keyEvents.onChanged(each);
     holds?.invalidationsOf([key, ...keys].map((each) => ({ key: each })));
@@ -120,7 +117,7 @@ export class BatchWrites {
     const { batch, intent } = lockset;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
     batch.isApplying = true;
-    this.scheduleApply({ lockset, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
+    this.scheduleApply({ lockset, batch, intent, indexes: [], maxWrites: Infinity });
   }
 
   private scheduleApply(applying: ApplyState, delayMs = 0): void {
@@ -194,18 +191,13 @@ export class BatchWrites {
       }
       primary.setNote(batchNoteName(lockset.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
     };
-    const { table } = primary.store.partition;
-    const liveBytesBefore = table.liveBytes;
     this.onLogged(applying, this.log(writes, nowMs, recordPosition, upload?.run));
-    applying.growthBytes += table.liveBytes - liveBytesBefore;
     if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
     service.keyEvents.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
     if (primary.store.maintenance.hasCleaningDebt)
       service.change(() => primary.store.maintenance.catchUp(CLEANING_BYTES));
     if (staged.pieces.size > 0) return this.scheduleApply(applying);
-    // Growth was charged to the consumers' reserve during staging. What a batch such as a large XACK frees returns to it.
-    if (applying.growthBytes < 0) this.deps.steps.onConsumerWrite(applying.growthBytes);
     locks.table.release(lockset);
     locks.table.wake();
   }

@@ -18,7 +18,7 @@ import { SLOT_COUNT } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import { completionsOf, FENCED } from '../../../protocol/completions.js';
 import { noScripts, type ScriptReply } from '../../../core/store/scripts.js';
-import { isLongScript, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
+import { isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
@@ -246,7 +246,6 @@ export class Coordinator {
       wallMs: this.wallMs,
       isWanted,
       nextTurn: () => this.nextTurn(batch),
-      mayEscalate: !isLongScript(request),
     };
     const blind = deps.isBlind && home.isFirstTry ? this.tryBlindAttempt(deps, batch) : undefined;
     const attempt = claim === undefined ? (blind ?? new Attempt(deps)) : this.stagedAttempt(deps, claim, horizonMs);
@@ -335,6 +334,7 @@ export class Coordinator {
     return new StagedAttempt({
       ...deps,
       limitedStore: isLimited ? this.deps.primary.store : undefined,
+      slackBytes: this.deps.transactions.slackBytes(),
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,
       sizes: this.deps.pieceSizes ?? PIECE_SIZES,
@@ -374,7 +374,7 @@ async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedPr
   return batch;
 }
 
-/** Returns how many of the first programs share an attempt. A time-sliced one runs alone. */
+/** Returns how many of the first programs share an attempt. A staged one runs alone. */
 function sharingCount(queue: readonly QueuedProgram[]): number {
   let [count, keys, bytes, maxCount] = [0, 0, 0, MAX_MIXED_REQUESTS];
   for (const { pending, request, names, joinsAny } of queue) {
@@ -382,7 +382,7 @@ function sharingCount(queue: readonly QueuedProgram[]): number {
     keys += names.length;
     bytes += pending.bytes;
     if (count >= maxCount || keys > THRESHOLDS.sharedAttemptKeys || bytes > MAX_SHARED_BYTES) break;
-    if (isLongScript(request) || isStaged(request)) break;
+    if (isStaged(request)) break;
     count++;
   }
   return Math.max(1, count);

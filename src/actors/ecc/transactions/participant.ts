@@ -372,8 +372,6 @@ export class Participant {
   private log(write: Write, nowMs: number, note: () => void): number {
     const { partition, service, steps } = this.deps;
     const { primary, decisions, logger } = partition;
-    const { table } = primary.store.partition;
-    const { liveBytes } = table;
     const { index } = service.change(() => {
       primary.store.tick(nowMs, 0);
       primary.store.hashes.asOneRequest(write.requests.length, () => {
@@ -384,7 +382,6 @@ export class Participant {
       });
       note();
     }, write.requests.length > 0);
-    if (write.mayUseReserve === true) steps.onConsumerWrite(table.liveBytes - liveBytes);
     steps.recordWrite(write, { type: 'transaction', replies: [] }, nowMs);
     return index;
   }

@@ -70,7 +70,7 @@ export class PartitionLocks {
   delaysLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
     const { table, steps } = this;
     const { id, mode, ageMs } = message;
-    if (mode !== 'mark' && reads.some(({ key }) => this.isBusy(key))) {
+    if (mode !== 'mark' && reads.some(({ key }) => this.isBeingFlushed(key))) {
       steps.parkForRetry(pending);
       return true;
     }
@@ -98,12 +98,12 @@ export class PartitionLocks {
 
   /** Returns whether a new lockset may take the key without waiting or wounding. */
   isFree(key: Uint8Array): boolean {
-    return !this.blocks(key, false) && !this.isBusy(key);
+    return !this.blocks(key, false) && !this.isBeingFlushed(key);
   }
 
   /** Returns whether the lockset may take the key without waiting or wounding. */
   isFreeFor(lockset: Lockset, key: Uint8Array): boolean {
-    return (this.table.blockerOf(key, false) ?? lockset) === lockset && !this.isBusy(key);
+    return (this.table.blockerOf(key, false) ?? lockset) === lockset && !this.isBeingFlushed(key);
   }
 
   /** Call it periodically. */
@@ -124,8 +124,8 @@ export class PartitionLocks {
     table?.wake();
   }
 
-  private isBusy(key: Uint8Array): boolean {
-    return this.steps.isUsedByLongScript(key) || this.flushes.some((flush) => isDeleting(flush, key));
+  private isBeingFlushed(key: Uint8Array): boolean {
+    return this.flushes.some((flush) => isDeleting(flush, key));
   }
 
   /**

@@ -21,13 +21,14 @@ import type { SegmentStore } from '../../../core/store/segments/segment-store.js
 import { CompressedSize } from '../../../core/store/staged/compressed-size.js';
 import { type BatchPlan, type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../../protocol/staged-program.js';
+import { asReserveRefusal } from '../../data/reserve-refusals.js';
 import { type KeySnapshot, readSnapshot } from '../../locked-keys/key-snapshots.js';
 import type { TransactionGate } from '../../snapshots/transaction-gate.js';
 import type { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
-import { capacityRefusal, type PartitionDemand, withCompressedPieces } from './batch-memory.js';
+import { capacityRefusal, type PartitionDemand, usesNodeReserve, withCompressedPieces } from './batch-memory.js';
 import type { BatchReads } from './batch-reads.js';
 import { replyForCoordinator, snapshotForCoordinator, storedForOwner, writeForOwner } from './clock-skew.js';
 
@@ -39,6 +40,8 @@ export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
   /** Home's store, if memory is limited and all nodes spare a request's keys (I80). Its settings stand for all. */
   readonly limitedStore: SegmentStore | undefined;
+  /** The slack of this node, which stands for that of all. */
+  readonly slackBytes: number;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
   readonly claim: ExecutionClaim;
@@ -49,6 +52,7 @@ export interface StagedAttemptDeps extends AttemptDeps {
 export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySource {
   private readonly plans = new Map<Part, BatchPlan>();
   private readonly homeNumber = this.numberOf(this.deps.homeKey);
+  private mayUseReserve = false;
 
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     assert(request !== undefined, 'an attempt has a program');
@@ -62,6 +66,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       script: { ...request.script, program },
       declared,
     });
+    this.mayUseReserve = outcome.mayUseReserve === true;
     if (!outcome.isStopped) await inSlices(this.plan(outcome), this);
     if (this.hasWrites) await this.checkCapacity();
     // It waits before any piece is staged, because whatever it waits for may be waiting for those to go.
@@ -87,7 +92,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     };
     const giveUp = (error: unknown): never => {
       hasFailed = true;
-      throw error;
+      throw this.refusalFor(error);
     };
     await settleAll([...this.parts.values()].map((part) => vote(part).catch(giveUp)));
   }
@@ -183,7 +188,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
 
   /** Refuses a batch that a node could not hold even after evicting everything else (I80 b). */
   private async checkCapacity(): Promise<void> {
-    const { id, routes, limitedStore } = this.deps;
+    const { id, routes, limitedStore, slackBytes } = this.deps;
     if (limitedStore === undefined || limitedStore.limiter.policy === 'noeviction') return;
     const demands: PartitionDemand[] = [];
     const query = async (part: Part): Promise<void> => {
@@ -194,8 +199,12 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       demands.push({ ...placement, plan: this.plans.get(part), keptBytes, capacityBytes });
     };
     await settleAll([...this.parts.values()].map(query));
-    const refusal = capacityRefusal(demands);
-    if (refusal !== undefined) throw refusal;
+    const refusal = capacityRefusal(demands, this.mayUseReserve ? slackBytes : 0);
+    if (refusal !== undefined) throw this.refusalFor(refusal);
+  }
+
+  private refusalFor(error: unknown): unknown {
+    return this.mayUseReserve ? asReserveRefusal(error) : error;
   }
 
   private async untilAdmitted(part: Part): Promise<void> {
@@ -206,7 +215,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     }
   }
 
-  private *plan({ writes, events = [], growth, stored, mayUseReserve }: StagedOutcome): Paced<void> {
+  private *plan({ writes, events = [], growth, stored }: StagedOutcome): Paced<void> {
     const growthOf = new Map<Part, number>();
     yield* forEachPaced(writes, (write) => {
       const part = this.partOf(write.key);
@@ -225,13 +234,16 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
         ...part,
         compressedSize,
         store,
-        mayUseReserve: mayUseReserve === true,
+        mayUseReserve: this.mayUseReserve,
         growthBytes: growthOf.get(part) ?? 0,
         stored: (name) => storedForOwner(stored(name), part.skewMs),
       };
       const plan = yield* planBatch(effects, this.deps.sizes);
       const isCompressible = (compressedSize?.savedBytes ?? 0) > MIN_SAVED_SHARE * plan.totalBytes;
-      this.plans.set(part, isCompressible ? yield* withCompressedPieces(plan) : plan);
+      // The pieces of a removal are mostly names, and all must fit the slack at once (I177 b).
+      const isRemoval = this.mayUseReserve && plan.growthBytes + plan.splitBytes === 0 && !usesNodeReserve(plan);
+      const compresses = isCompressible || (isRemoval && store?.limiter.hasHeadroom === false);
+      this.plans.set(part, compresses ? yield* withCompressedPieces(plan) : plan);
     }
   }
 }

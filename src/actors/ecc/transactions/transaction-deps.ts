@@ -87,6 +87,8 @@ export interface TransactionDeps {
   readonly memory: WorkingMemory;
   /** See `NodeMemory.capacityBytes`. */
   readonly capacityBytes: () => number;
+  /** See `NodeMemory.slackBytes`. */
+  readonly slackBytes: () => number;
   readonly metrics: Metrics;
   readonly wallMs: () => number;
 }
@@ -100,9 +102,7 @@ export interface RequestSteps {
   tryAdmit(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
   /** Returns whether a write that cannot be refused lacks this much memory, and should keep waiting for it. */
   isMemoryExpected(bytes: number, sinceMs: number): boolean;
-  onConsumerWrite(growthBytes: number): void;
   recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
-  isUsedByLongScript(key: Uint8Array): boolean;
 }
 
 /** Sends a message, and resolves with its response or failure. */

@@ -1,29 +1,13 @@
 /**
- * This module encodes the final deletes of a long script for the log of raft mode. They are one run of bytes, so that
- * no event-loop iteration has to create an object per key, and replicas can spread the deletes over several iterations
- * (docs/internals/raft.md).
+ * This module applies the final deletes of a transaction, which releases up to 0.11.0 logged in raft mode. They are one
+ * run of bytes and may be very many, so replicas spread them over several event-loop iterations (docs/internals/raft.md).
  *
  *   deletes := (length(varint) key)*
  */
 import { ByteReader } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
 import { fnv1a } from '../../../base/fnv.js';
-import { ALWAYS, type KeyRequest } from '../../../protocol/requests.js';
+import { ALWAYS } from '../../../protocol/requests.js';
 import type { KvStore } from '../store.js';
-
-/** Splits the trailing plain deletes off the requests into `lastDeletes`, copying their keys. */
-export function withLastDeletes(all: readonly KeyRequest[]): {
-  readonly requests: readonly KeyRequest[];
-  readonly lastDeletes?: Uint8Array;
-} {
-  const isOther = (each: KeyRequest): boolean =>
-    each.type !== 'delete' || each.returnOld === true || each.condition.type !== 'always';
-  const first = all.findLastIndex(isOther) + 1;
-  if (first === all.length) return { requests: all };
-  const writer = new ByteWriter();
-  for (const { key } of all.slice(first)) writer.lengthAndBytes(key);
-  return { requests: all.slice(0, first), lastDeletes: writer.written() };
-}
 
 /** The final deletes of one entry while they are being executed. */
 export class LastDeletes {

@@ -120,15 +120,6 @@ export class OverlayFields implements ChangedFields {
     return encodeNamedFields(query.names.map((name) => this.fieldOf(toLatin1(name), name)));
   }
 
-  /** Returns whether the collection would be small without its large elements, and fits in one reply with them. */
-  admitsWholeRead(): boolean {
-    let largeBytes = this.stored?.overflowBytes ?? 0;
-    for (const { name, value } of this.isIndexed ? this.changed() : (this.listed ?? []))
-      if (value !== undefined && name.length + value.length > LIMITS.largeElementBytes)
-        largeBytes += name.length + value.length;
-    return this.valueBytes <= Math.min(LIMITS.maxDeliveredBytes, largeBytes) + LIMITS.maxTransactionBytes;
-  }
-
   private query(query: FieldQuery): Uint8Array | null {
     const { stored } = this;
     if (stored === undefined) return null;
@@ -248,10 +239,6 @@ export class OverlayFields implements ChangedFields {
       ...(fields.length > 0 ? [{ type: 'set', fields, of } as const] : []),
       ...(names.length > 0 ? [{ type: 'remove', names, of } as const] : []),
     ];
-  }
-
-  private changed(): readonly KnownField[] {
-    return this.changeCount === 0 ? [] : [...this.known.values()].filter(isChanged);
   }
 
   private added(): readonly Field[] {

@@ -10,7 +10,6 @@ import type { Paced } from '../../../base/paced.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { Collection } from '../../../protocol/collection.js';
 import type { DocumentKind } from '../../../protocol/data-types.js';
-import { nameOf } from '../../../protocol/databases.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
 import type { ValueKeys } from '../operations/command.js';
 import {
@@ -72,8 +71,8 @@ export interface RemoteKeys {
 export interface KeyListener {
   onCreated(key: Uint8Array): void;
   onDeleted(key: Uint8Array): void;
-  /** Returns whether a value above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
-  admitsWholeRead(bytes: number, isString: boolean): boolean;
+  /** Called before a value above `LIMITS.maxTransactionBytes` is read whole. It may throw to abort the program. */
+  onWholeRead(bytes: number): void;
   /** Does long work that the command needs. It may throw instead, and repeat the command after pacing the work. */
   prepare(work: Paced<unknown>): void;
   /** Receives the size of a large element or range that is read, or 0 before other work that needs time slices. It may throw. */
@@ -320,22 +319,9 @@ export class OverlayKey implements ValueKeys {
     return this.value();
   }
 
-  /**
-   * Checks the size before the whole value is read, because no other request is served meanwhile.
-   * @throws DcacheError VALUE_TOO_LARGE
-   */
+  /** Reports the size before the whole value is read, because no other request is served meanwhile. */
   checkSize(): void {
-    const max = LIMITS.maxTransactionBytes;
-    if (
-      this.valueBytes <= max ||
-      this.overlay.listener?.admitsWholeRead(this.valueBytes, this.fields === undefined) === true
-    )
-      return;
-    if (this.fields?.admitsWholeRead() === true) return;
-    const message = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
-    const limit =
-      this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${max}`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${message}, and scripts are limited to ${limit}`);
+    if (this.valueBytes > LIMITS.maxTransactionBytes) this.overlay.listener?.onWholeRead(this.valueBytes);
   }
 
   /** Returns the key's state. A value written in the overlay has no version of its own yet. */

@@ -3,7 +3,7 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
-import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
@@ -58,10 +58,7 @@ export class TransactionOverlay implements CollectionHost {
   script = 0;
   /** The number of the first program that has pushed to each key with blocked clients, by the key in Latin-1. */
   wokenBy: Map<string, number> | undefined;
-  /** The keys that a long script deleted without finding them. Nothing else is kept about them. */
-  private absent: LargeMap<true> | undefined;
-  /** The number of keys that existed when they were accessed. */
-  foundKeys = 0;
+  private isMinimal = false;
   private supportsCollections = false;
   private readonly isExpiryPaused: () => boolean;
 
@@ -81,7 +78,6 @@ export class TransactionOverlay implements CollectionHost {
     this.last = undefined;
     this.renames = [];
     this.unsaved = [];
-    this.foundKeys = 0;
     this.read = read;
     this.nowMs = nowMs;
     this.expiredUpToMs = this.isExpiryPaused() ? 0 : nowMs;
@@ -105,11 +101,9 @@ export class TransactionOverlay implements CollectionHost {
 
   /**
    * Executes a request. The bytes of request and reply are shared with the overlay and must not be modified.
-   * @throws DcacheError if a whole value is too large, or a key that cannot be stored would get a value.
+   * @throws DcacheError if a key that cannot be stored would get a value.
    */
   execute(request: KeyRequest): KeyReply {
-    if (request.type === 'delete' && request.returnOld !== true && this.staysAbsent(request.key))
-      return { type: 'delete', deleted: false };
     const key = this.keyOf(request.key);
     switch (request.type) {
       case 'inspect':
@@ -176,8 +170,6 @@ export class TransactionOverlay implements CollectionHost {
   get seen(): readonly SeenKey[] {
     let all: readonly SeenKey[] = NO_ITEMS;
     for (const { seen } of this.keys.values()) all = appended(all, seen);
-    if (this.absent !== undefined)
-      for (const [name] of this.absent) all = appended(all, { key: fromLatin1(name), version: 0, expiresAtMs: null });
     return all;
   }
 
@@ -236,37 +228,9 @@ export class TransactionOverlay implements CollectionHost {
     }
   }
 
-  /** Reduces the state kept for a long script, whose keys are watched by the caller (`hasSeen`). */
+  /** Reduces the state kept for a staged program, whose keys the caller has locked. */
   minimizeState(): void {
-    this.absent = new LargeMap();
-  }
-
-  hasSeen(key: Uint8Array): boolean {
-    const name = toLatin1(key);
-    return this.keys.has(name) || this.absent?.has(name) === true;
-  }
-
-  /**
-   * Like `seen`, but omits the keys whose removal at the last moment would make no difference, because they were
-   * missing or are deleted.
-   */
-  get readSet(): readonly SeenKey[] {
-    const seen: SeenKey[] = [];
-    for (const key of this.keys.values()) {
-      if (key.content !== undefined || key.isExpired || key.seen.expiresAtMs !== null || seen.length === 0)
-        seen.push(key.seen);
-    }
-    return seen;
-  }
-
-  private staysAbsent(key: Uint8Array): boolean {
-    if (this.absent === undefined || this.remote !== undefined || this.keys.size === 0 || !isStorableKey(key))
-      return false;
-    const name = toLatin1(key);
-    const found = this.keys.has(name) ? undefined : this.read({ type: 'inspect', key });
-    if (found?.type !== 'inspect' || found.found) return false;
-    this.absent.set(name, true);
-    return true;
+    this.isMinimal = true;
   }
 
   private keyOf(key: Uint8Array): OverlayKey {
@@ -278,9 +242,8 @@ export class TransactionOverlay implements CollectionHost {
       // It is always missing, so nothing depends on it and nothing is written to it.
       if (!isStorableKey(key)) return new OverlayKey(this, key, READ_NOTHING, this);
       const read: ReadKey = isUse ? this.read : (request) => this.read({ ...request, isNoTouch: true });
-      drafted = new OverlayKey(this, key, read, this, this.absent === undefined);
+      drafted = new OverlayKey(this, key, read, this, !this.isMinimal);
       this.keys.set(name, drafted);
-      if (drafted.content !== undefined) this.foundKeys++;
     } else if (isUse && !drafted.isUsed && drafted.seen.version > 0) this.read({ type: 'inspect', key, isUse });
     drafted.isUsed ||= isUse;
     this.last = { key, drafted };

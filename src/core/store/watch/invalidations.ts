@@ -69,11 +69,6 @@ export class PendingInvalidations {
     return [...this.byTag.values()].flatMap((invalidations) => [...invalidations]);
   }
 
-  /** Makes every key wait for all pending invalidations, because any key may now reveal a change to any other. */
-  extendToAllKeys(): void {
-    for (const invalidation of this.all) this.add(ALL_KEYS, invalidation);
-  }
-
   /**
    * Returns the invalidations that a reply about these keys in one atomic step must wait for. From now on, each of the
    * keys could reveal a change to the others, so it waits as they do.

@@ -9,7 +9,7 @@ import { readRequest, writeRequest } from '../../../protocol/codecs/request-code
 import type { PinnedValue } from '../../../protocol/replies.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import type { KvRequest } from '../../../protocol/requests.js';
-import { isLongScript, isStaged } from '../../../protocol/programs.js';
+import { isStaged } from '../../../protocol/programs.js';
 import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
@@ -112,8 +112,8 @@ export function isSmall(request: KvRequest): boolean {
       // Frames have no field for `invalidates`.
       return !request.withValues && request.invalidates !== true;
     case 'transaction':
-      // A program that runs in time slices may hand out a large backlog.
-      return !isLongScript(request) && !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
+      // A staged program may hand out a large backlog.
+      return !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
     case 'get':
       // Frames have no field for it.
       return request.claim === undefined && requestBytes(request) <= LIMITS.maxTransactionBytes;

@@ -78,7 +78,6 @@ const LISTS: readonly BlockingRow[] = [
     timeout: ([first]) => first,
     argsForKey: withSingleKey,
     findKeys: keysAfterNumkeys(1),
-    delivers: 'wholeCount',
     handler: (context, args) => popFromAny(context, args.slice(1)),
   },
 ];
@@ -129,7 +128,6 @@ const SORTED_SETS: readonly BlockingRow[] = [
     timeout: ([first]) => first,
     argsForKey: withSingleKey,
     findKeys: keysAfterNumkeys(1),
-    delivers: 'wholeCount',
     handler: (context, args) => popFromAnySortedSet(context, args.slice(1)),
   },
 ];

@@ -22,9 +22,7 @@ import {
 import { databaseNumber } from '../../definition/database-number.js';
 import { failureText } from '../../definition/error-replies.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { countFallback } from '../../fallback/index.js';
-import { isTooLarge } from '../../requests/program-request.js';
-import { NoMemoryToStage } from '../../requests/staged-request.js';
+import { isStoreFull, isTooLarge } from '../../requests/program-request.js';
 import { tempKeyInSlot } from '../../requests/temporary-key.js';
 import { isError, OK, type Reply } from '../../resp/replies.js';
 import { moveSilently } from './rename-commands.js';
@@ -83,7 +81,7 @@ async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): 
   const commands = swaps.map((swap) => [fromLatin1(SWAP_KEYS.name), ...swap]);
   const list = { watched: [], commands, protocol: client.protocol, readsOnly: false };
   const answer = await executeAtomically(client, ask, swaps.flat(), list).catch((error: unknown) => {
-    if (isTooLarge(error) || error instanceof NoMemoryToStage) return 'tooLarge' as const;
+    if (isTooLarge(error) || isStoreFull(error)) return 'tooLarge' as const;
     throw error;
   });
   if (typeof answer === 'object' && !('refused' in answer)) {
@@ -118,7 +116,7 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
       while (done < names.length) {
         for await (const count of swapAll(client, ask, names.slice(done, done + THRESHOLDS.swappedNames).map(swapOf))) {
           done += count;
-          if (++steps === 2) countFallback(client, 'keys');
+          if (++steps === 2) client.node.service.metrics.counter('nonAtomicFallbacks', { kind: 'keys' }).add();
         }
       }
     } catch (error) {

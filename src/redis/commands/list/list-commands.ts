@@ -21,7 +21,6 @@ import {
   toCommand,
   word,
 } from '../../definition/command.js';
-import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 import { elementCountHandler } from '../hash/field-reads.js';
@@ -43,10 +42,6 @@ const resolveIndex = (length: number, index: number): number => (index < 0 ? len
 const PUSH_EVENTS = { left: 'lpush', right: 'rpush' } as const;
 const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
 
-/**
- * A push that splits a page also rewrites the element before it. LPUSHX and RPUSHX are not split, because a consumer
- * could empty the list between two steps.
- */
 const PUSH_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, reply: 'last' };
 
 /** Pushes and pops of one element, which are what queues send, do without a generator. */
@@ -85,7 +80,7 @@ const popHandler =
     const key = arg(args, 0);
     if (args.length === 2) return popCount(context, key, end, positive(arg(args, 1)));
     const list = List.open(context.keyspace, key);
-    if (list.length === 0 || context.quota.allow(1) === 0) return null;
+    if (list.length === 0) return null;
     const element = list.pop(end) ?? null;
     list.save();
     notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
@@ -100,9 +95,10 @@ function* popCount(context: CommandContext, key: Buffer, end: End, count: number
 function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: number): Paced<Uint8Array[] | undefined> {
   const list = List.open(context.keyspace, key);
   if (list.length === 0) return undefined;
-  const allowed = context.quota.allow(Math.min(count, list.length));
-  if (allowed === 0) return [];
-  const elements = allowed === 1 ? [list.pop(end) ?? EMPTY_BYTES] : yield* list.popMany(end, allowed);
+  const taken = Math.min(count, list.length);
+  if (taken === 0) return [];
+  context.checkCount?.(taken);
+  const elements = taken === 1 ? [list.pop(end) ?? EMPTY_BYTES] : yield* list.popMany(end, taken);
   list.save();
   notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
   return elements;
@@ -145,20 +141,6 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   notifyRemoval(context, 'l', 'ltrim', key, to - from);
   return OK;
 }
-
-const TRIM_IN_STEPS: Removal = {
-  step: `local keepsFirst = ARGV[1] == '0'
-    local count = math.min(${ITEMS_PER_STEP}, redis.call('LLEN', KEYS[1]) - (keepsFirst and ARGV[2] + 1 or -ARGV[1]))
-    if count <= 0 then return 0 end
-    redis.call('LTRIM', KEYS[1], keepsFirst and 0 or count, keepsFirst and -count - 1 or -1)
-    return count`,
-  // Only a range that is anchored at one end is idempotent.
-  isRepeatable(args) {
-    const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
-    return start === 0 ? stop >= 0 : start < 0 && stop === -1;
-  },
-  reply: () => OK,
-};
 
 function setAt(context: CommandContext, args: readonly Buffer[]): Reply {
   const list = List.open(context.keyspace, arg(args, 0));
@@ -337,7 +319,6 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [count]',
     summary: 'Pops elements from the head',
-    delivers: 'wholeCount',
     handler: popHandler('left'),
   },
   {
@@ -347,7 +328,6 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [count]',
     summary: 'Pops elements from the tail, the last one first',
-    delivers: 'wholeCount',
     handler: popHandler('right'),
   },
   {
@@ -433,24 +413,17 @@ const ROWS: readonly CommandRow[] = [
     usage: 'numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     summary: 'Pops elements from the first non-empty list',
     findKeys: keysAfterNumkeys(0),
-    delivers: 'wholeCount',
     handler: popFromAny,
+  },
+  {
+    name: 'ltrim',
+    arity: 4,
+    flags: ['write'],
+    since: '1.0.0',
+    usage: 'key start stop',
+    summary: 'Trims a list to an inclusive index range',
+    handler: trim,
   },
 ];
 
-export const LIST_COMMANDS: readonly Command[] = [
-  ...ROWS.map((row) => toCommand('list', row)),
-  removalCommand(
-    'list',
-    {
-      name: 'ltrim',
-      arity: 4,
-      flags: ['write'],
-      since: '1.0.0',
-      usage: 'key start stop',
-      summary: 'Trims a list to an inclusive index range',
-      handler: trim,
-    },
-    TRIM_IN_STEPS,
-  ),
-];
+export const LIST_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('list', row));

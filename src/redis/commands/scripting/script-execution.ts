@@ -1,11 +1,9 @@
 /** Sends the call of a script to the node that owns its keys, and publishes its messages. */
 import { sendStaged } from '../../requests/staged-request.js';
 import { tryOneStep, withoutReports } from '../../requests/program-request.js';
-import { ALL_RETRIES, retryAtFullStore } from '../../fallback/index.js';
 import { LazyScript } from '../../program/program.js';
 import { escalate, type Tiers } from '../../exec/atomic-program.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import type { DcacheError } from '../../../base/errors.js';
 import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
 import type { Ask } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
@@ -130,10 +128,6 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
 
   staged(ask: Ask): Promise<Uint8Array> {
     return sendStaged(this.call.client, ask, this.keys, this.sent.program, this.sent.readsOnly);
-  }
-
-  unstaged(ask: Ask, refusal: DcacheError): Promise<Uint8Array> {
-    return retryAtFullStore(this.call.client, ask, this.keys, this.sent, ALL_RETRIES, refusal);
   }
 }
 

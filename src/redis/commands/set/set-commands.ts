@@ -99,8 +99,9 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const key = arg(args, 0);
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
   const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
-  const allowed = count === undefined ? 1 : context.quota.allow(Math.min(count, fieldCount));
-  const popped = (yield* distinctRandomFields(context, key, 'set', allowed)).map(({ name }) => name);
+  const taken = count === undefined ? 1 : Math.min(count, fieldCount);
+  context.checkCount?.(taken);
+  const popped = (yield* distinctRandomFields(context, key, 'set', taken)).map(({ name }) => name);
   if (popped.length > 0) yield* remove(context, 'spop', key, popped);
   return count === undefined ? (popped[0] ?? null) : setOf(popped);
 }
@@ -343,7 +344,6 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [count]',
     summary: 'Pops random members',
-    delivers: 'wholeCount',
     handler: pop,
   },
   {

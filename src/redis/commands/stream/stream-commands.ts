@@ -14,7 +14,6 @@ import {
   toCommand,
   word,
 } from '../../definition/command.js';
-import { ITEMS_PER_STEP, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 import { elementCountHandler } from '../hash/field-reads.js';
@@ -285,28 +284,16 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-/** The number of entries trimmed per step. With `~` only whole batches are removed. */
-const TRIMMED_PER_STEP = Math.ceil(ITEMS_PER_STEP / TRIM_BATCH) * TRIM_BATCH;
-
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
   toCommand('stream', XDEL),
-  removalCommand(
-    'stream',
-    {
-      name: 'xtrim',
-      arity: -4,
-      flags: ['write'],
-      since: '5.0.0',
-      usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
-      summary: 'Removes the oldest entries',
-      handler: trim,
-    },
-    {
-      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_PER_STEP})
-        return count < ${TRIMMED_PER_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
-      // A command with its own LIMIT is not idempotent.
-      isRepeatable: (args) => args.length <= 4,
-    },
-  ),
+  toCommand('stream', {
+    name: 'xtrim',
+    arity: -4,
+    flags: ['write'],
+    since: '5.0.0',
+    usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+    summary: 'Removes the oldest entries',
+    handler: trim,
+  }),
 ];

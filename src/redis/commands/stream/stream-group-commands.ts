@@ -18,12 +18,11 @@ import {
   toCommand,
   word,
 } from '../../definition/command.js';
-import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
-import { consumerOf, maxGroupEntries } from './stream-read.js';
+import { consumerOf } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const NULL_ARRAY: Reply = { type: 'null-array' };
@@ -140,12 +139,12 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
   if (options.lastId > group.lastId) group.lastId = options.lastId;
+  context.checkCount?.(options.ids.length);
   const claimed: StoredEntry[] = [];
-  const allowed = context.quota.allow(options.ids.length);
   let bytes = 0;
   for (const [i, id] of options.ids.entries()) {
     if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
-    if (claimed.length === allowed || bytes >= LIMITS.maxGroupReadBytes) break;
+    if (bytes >= LIMITS.maxGroupReadBytes) break;
     const old = group.pendingOf(id);
     const entry = stream.find(id);
     if (entry === undefined) {
@@ -184,7 +183,8 @@ function* autoClaim(context: CommandContext, args: readonly Buffer[]): Paced<Rep
   const { nowMs } = context;
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
-  const allowed = context.quota.allow(Math.min(count, group.pendingCount, maxGroupEntries(context)));
+  const allowed = Math.min(count, group.pendingCount, LIMITS.maxAtomicItems);
+  context.checkCount?.(allowed);
   const claimed: StoredEntry[] = [];
   const deleted: bigint[] = [];
   let attempts = SCAN_FACTOR * allowed;
@@ -343,7 +343,6 @@ const ROWS: readonly CommandRow[] = [
     usage:
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
     summary: 'Transfers pending entries to another consumer',
-    delivers: 'upToCount',
     handler: claim,
   },
   {
@@ -354,7 +353,6 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'Claims the entries that have been pending for `min-idle-time`, starting at an ID',
-    delivers: 'upToCount',
     handler: autoClaim,
   },
 ];
@@ -371,18 +369,8 @@ const XGROUP: CommandRow = {
   handler: xgroup,
 };
 
-/** DESTROY and DELCONSUMER acknowledge pending entries until the rest fits one step. `ARGV` is the subcommand, the group and perhaps the consumer. */
-const REMOVAL_IN_STEPS: Removal = {
-  step: `local pending = redis.call('XPENDING', KEYS[1], ARGV[2], '-', '+', ${ITEMS_PER_STEP}, unpack(ARGV, 3))
-    if #pending < ${ITEMS_PER_STEP} then return redis.call('XGROUP', ARGV[1], KEYS[1], unpack(ARGV, 2)) end
-    for i, entry in ipairs(pending) do pending[i] = entry[1] end
-    return redis.call('XACK', KEYS[1], ARGV[2], unpack(pending))`,
-  isRepeatable: (args) => ['destroy', 'delconsumer'].includes(word(args, 0)),
-  reply: (args, removed) => (word(args, 0) === 'destroy' ? 1 : removed),
-};
-
 export const GROUP_COMMANDS: readonly Command[] = [
   toCommand('stream', XACK),
   ...ROWS.map((row) => toCommand('stream', row)),
-  removalCommand('stream', XGROUP, REMOVAL_IN_STEPS),
+  toCommand('stream', XGROUP),
 ];

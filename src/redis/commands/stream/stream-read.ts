@@ -151,7 +151,9 @@ function* read(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const after = yield* startOf(stream, id);
     const available = after < MAX_ID ? stream.length - stream.rankOf(after + 1n) : 0;
     if (available === 0) continue;
-    const entries = yield* stream.range(after + 1n, MAX_ID, context.quota.allow(Math.min(count, available)));
+    const size = Math.min(count, available);
+    context.checkCount?.(size);
+    const entries = yield* stream.range(after + 1n, MAX_ID, size);
     found.push([key, yield* mapPaced(entries, entryReply)]);
   }
   return byStream(found);
@@ -161,11 +163,6 @@ function* read(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
 export function consumerOf(context: CommandContext, { key }: Stream, { consumers }: Group, name: Uint8Array): Consumer {
   if (consumers.find(name) === undefined) context.notify('t', 'xgroup-createconsumer', key);
   return consumers.findOrCreate(name, context.nowMs);
-}
-
-/** Limits the entries that one command delivers to a consumer from one stream. */
-export function maxGroupEntries({ canBeStaged }: CommandContext): number {
-  return canBeStaged ? LIMITS.maxAtomicItems : LIMITS.maxGroupReadEntries;
 }
 
 interface ReadStream {
@@ -196,7 +193,7 @@ function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Rep
   const consumerName = options.group?.[1] ?? Buffer.alloc(0);
   const all = openAll(options, context);
   const found: (readonly [Buffer, Reply])[] = [];
-  const count = Math.min(options.count, maxGroupEntries(context));
+  const count = Math.min(options.count, LIMITS.maxAtomicItems);
   const maxBytes = LIMITS.maxGroupReadBytes / options.keys.length;
   for (const [i, key] of options.keys.entries()) {
     const opened = all.get(key.toString('latin1'));
@@ -204,7 +201,7 @@ function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Rep
     const { stream, group } = opened;
     const { nowMs } = context;
     const consumer = consumerOf(context, stream, group, consumerName);
-    const delivery = { consumer, nowMs, count, maxBytes, quota: context.quota };
+    const delivery = { consumer, nowMs, count, maxBytes, context };
     const id = arg(options.ids, i);
     const isNew = id.toString('latin1') === '>';
     const entries = isNew
@@ -227,7 +224,8 @@ function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Rep
   return byStream(found);
 }
 
-interface Delivery extends Pick<CommandContext, 'quota'> {
+interface Delivery {
+  readonly context: CommandContext;
   readonly consumer: Consumer;
   readonly nowMs: number;
   /** `count` and `maxBytes` are upper bounds. The consumer gets the rest with its next read. */
@@ -238,12 +236,14 @@ interface Delivery extends Pick<CommandContext, 'quota'> {
 function* deliverNew(
   stream: Stream,
   group: Group,
-  { consumer, nowMs, count, maxBytes, quota }: Delivery,
+  { consumer, nowMs, count, maxBytes, context }: Delivery,
   isSettled: boolean,
 ): Paced<Reply[]> {
   if (group.lastId >= stream.lastId) return [];
   const first = stream.rankOf(group.lastId + 1n);
-  const entries = yield* stream.entriesAt(first, quota.allow(Math.min(count, stream.length - first)), maxBytes);
+  const size = Math.min(count, stream.length - first);
+  context.checkCount?.(size);
+  const entries = yield* stream.entriesAt(first, size, maxBytes);
   const firstId = stream.firstId();
   const ids = yield* mapPaced(entries, ({ id }) => id);
   yield* forEachPaced(ids, (id) => countRead(stream, group, id, firstId));
@@ -265,14 +265,15 @@ function countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): v
 function* redeliver(
   stream: Stream,
   group: Group,
-  { consumer, nowMs, count, maxBytes, quota }: Delivery,
+  { consumer, nowMs, count, maxBytes, context }: Delivery,
   after: bigint,
 ): Paced<Reply[]> {
   if (after >= MAX_ID) return [];
-  const allowed = quota.allow(Math.min(count, consumer.pending));
+  const size = Math.min(count, consumer.pending);
+  context.checkCount?.(size);
   const replies: Reply[] = [];
   let bytes = 0;
-  for (const one of yield* group.findPending({ from: after + 1n, count: allowed, consumer })) {
+  for (const one of yield* group.findPending({ from: after + 1n, count: size, consumer })) {
     const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'null-array' }] : entryReply(entry));
     if (replies.length % ITEMS_PER_SLICE === 0) yield;
@@ -312,7 +313,6 @@ function readCommand(row: CommandRow): Command {
     keys: NO_KEYS,
     findKeys: indexesOfKeys,
     isBarrier: true,
-    delivers: 'upToCount',
     run: async (client, given) => {
       const ignoredAt = new Set(
         parseReadOptions(command.name, given).otherConsumersAt.flatMap((at) => [at - 2, at - 1, at]),

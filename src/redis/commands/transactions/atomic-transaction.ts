@@ -12,7 +12,6 @@ import { executeAtomically } from '../../exec/atomic-program.js';
 import { firstTier, type Tier } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
 import { requestedLists } from '../../executor/key-lists.js';
-import { type Retries, retriesFor } from '../../fallback/index.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
 import { isTooLarge } from '../../requests/program-request.js';
@@ -32,7 +31,6 @@ interface Unit {
   readonly sent: readonly Step[];
   readonly watched: readonly WatchedKey[];
   readonly keys: readonly Uint8Array[];
-  readonly bytes: number;
   readonly readsOnly: boolean;
   readonly tier: Tier;
 }
@@ -93,7 +91,6 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     sent,
     watched: readsOnly ? watched.map(withoutAbsence) : watched,
     keys: routingKeys(tier === 'staged' ? yield* distinctKeys(keys) : keys),
-    bytes,
     readsOnly,
     tier,
   };
@@ -119,22 +116,16 @@ function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]>
 
 async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
   const { sent, watched, keys, readsOnly, tier } = unit;
-  const { service } = client.node;
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
   const commands = withGuard(sent, await inSlices(mapPaced(sent, wordsOf)));
-  const mayRetry =
-    tier !== 'staged' ||
-    (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
-  const retries = (): Retries => retriesFor(sent, service.areColocated(keys));
   const list = {
     watched,
     commands: prefix.length === 0 ? commands : [...prefix, ...commands],
     protocol: client.protocol,
     readsOnly,
     tier,
-    retries: mayRetry && prefix.length === 0 ? retries : undefined,
   };
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;

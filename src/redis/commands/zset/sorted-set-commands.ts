@@ -189,10 +189,11 @@ export type ScoreEnd = 'min' | 'max';
 /** Removes up to `count` members from one end and returns them, outermost first. */
 function* popFrom(context: CommandContext, key: Uint8Array, end: ScoreEnd, count: number): Paced<ScoredMember[]> {
   const set = SortedSet.open(context.keyspace, key);
-  const allowed = context.quota.allow(Math.min(count, set.count));
-  if (allowed === 0) return [];
-  const from = end === 'min' ? 0 : set.count - allowed;
-  const taken = yield* set.remove(from, from + allowed);
+  const size = Math.min(count, set.count);
+  if (size === 0) return [];
+  context.checkCount?.(size);
+  const from = end === 'min' ? 0 : set.count - size;
+  const taken = yield* set.remove(from, from + size);
   set.save();
   notifyRemoval(context, 'z', `zpop${end}`, key, set.count);
   return end === 'min' ? taken : taken.reverse();
@@ -378,7 +379,6 @@ const ROWS: readonly CommandRow[] = [
     since: '5.0.0',
     usage: 'key [count]',
     summary: 'Pops the members with the lowest scores',
-    delivers: 'wholeCount',
     handler: pop('min'),
   },
   {
@@ -388,7 +388,6 @@ const ROWS: readonly CommandRow[] = [
     since: '5.0.0',
     usage: 'key [count]',
     summary: 'Pops the members with the highest scores',
-    delivers: 'wholeCount',
     handler: pop('max'),
   },
   {
@@ -400,7 +399,6 @@ const ROWS: readonly CommandRow[] = [
     usage: 'numkeys key [key ...] MIN | MAX [COUNT count]',
     summary: 'Pops members from the first non-empty sorted set',
     findKeys: keysAfterNumkeys(0),
-    delivers: 'wholeCount',
     handler: popFromAnySortedSet,
   },
   {

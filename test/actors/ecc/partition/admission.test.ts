@@ -133,9 +133,26 @@ test('a consumer that needs a larger grant waits for it, although full members h
   Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'full', heardAtMs: 0, consumerReserveBytes: 1_000 });
   expect([admit(SET, 0), admit(consumer, 0)]).toEqual(['STORE_FULL', 'wait']);
   primary.memory.heardAtMs = 500;
-  expect(admit(consumer, 500)).toBe('STORE_FULL');
+  expect(admit(consumer, 500)).toBe('VALUE_TOO_LARGE');
   primary.memory.allowanceBytes = LARGEST_BYTES;
   expect(admit(consumer, 10)).toBe('now');
+});
+
+test('what consumers have added counts against their reserve until it is removed, by whatever means', () => {
+  const add = (key: string): unknown => {
+    const set = { ...SET, key: bytes(key), value: new Uint8Array(400) };
+    const verdict = admit(
+      { type: 'transaction', key: set.key, unchanged: [], requests: [set], mayUseReserve: true },
+      0,
+    );
+    if (verdict === 'now') primary.store.set(set.key, set.value, 1, 0, 0);
+    return verdict;
+  };
+  Object.assign(primary.memory, { allowanceBytes: LARGEST_BYTES, pressure: 'full', consumerReserveBytes: 1_000 });
+  primary.memory.heardAtMs = 0;
+  expect(['a', 'b', 'c'].map(add)).toEqual(['now', 'now', 'VALUE_TOO_LARGE']);
+  primary.store.delete(bytes('a'), 0);
+  expect(['c', 'd'].map(add)).toEqual(['now', 'VALUE_TOO_LARGE']);
 });
 
 test('time spent waiting for something else does not count as waiting for a grant', () => {
@@ -147,7 +164,7 @@ test('time spent waiting for something else does not count as waiting for a gran
   primary.memory.heardAtMs = 1_500;
   expect(
     admission.admit(consumer, 0, { sinceMs: 0, timeoutMs: 5_000, nowMs: 1_500, firstWaitAtMs: 1_000 }),
-  ).toMatchObject({ code: 'STORE_FULL' });
+  ).toMatchObject({ code: 'VALUE_TOO_LARGE' });
 });
 
 test('a write that can never fit under the limit is refused immediately', () => {

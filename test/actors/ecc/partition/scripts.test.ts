@@ -1,8 +1,8 @@
 /** Tests scripts on the primary of their keys. */
 import { beforeEach, expect, test } from 'vitest';
-import { LIMITS } from '../../../../src/base/limits.js';
+import { toLatin1 } from '../../../../src/base/bytes.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
-import { asLongProgram } from '../../../../src/protocol/programs.js';
+import { TOO_LARGE_FOR_STEP } from '../../../../src/redis/program/program.js';
 import { scripted, replyOf } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
@@ -59,16 +59,16 @@ test('that run for too long have no effect', () => {
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
-test('whose changes cannot complete within a lease are rejected entirely', async () => {
+test.each([
+  ['in time slices', [129]],
+  ['with a delivery limit', [130, 1]],
+  ['in both ways', [129, 130, 1]],
+])('that release 0.11.0 repeats %s in a full store are too large, and have no effect', (_, prefix) => {
   const { lastIndex } = served.primary;
-  // A script is given time for the elements that it reads.
-  const text = `redis.call('RPUSH', KEYS[1], string.rep('x', 5000):byte(1, -1)) redis.call('LRANGE', KEYS[1], 0, -1)
-    for i = 0, ${LIMITS.maxEccScriptChanges} do redis.call('SET', '{k}' .. i, '') end`;
-  const request = scripted(text, { keys: ['{k}'], scope: {} });
-  const program = asLongProgram(request.script.program);
+  const request = scripted(INCR, K);
+  const program = Uint8Array.of(...prefix, ...request.script.program);
   const script = served.execute({ ...request, script: { program, readsOnly: false } });
-  await served.scheduler.advance(100);
-  expect(reported(script)).toBe('INVALID_ARGUMENT');
+  expect(reported(script)).toBe(toLatin1(TOO_LARGE_FOR_STEP));
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 

@@ -57,6 +57,7 @@ export const ONLY_PARTITION: TransactionDeps = {
   gate: new TransactionGate(),
   shared: new CoordinatorState(() => 0),
   capacityBytes: () => Infinity,
+  slackBytes: () => 0,
   routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
   metrics: NULL_METRICS,
   wallMs: () => 0,

@@ -1,22 +1,9 @@
 import { expect, test } from 'vitest';
-import { LastDeletes, withLastDeletes } from '../../../../src/core/store/log/last-deletes.js';
-import { ALWAYS, type KeyRequest } from '../../../../src/protocol/requests.js';
+import { LastDeletes } from '../../../../src/core/store/log/last-deletes.js';
 import { MapStore } from '../../../oracle/map-store.js';
+import { encodeLastDeletes } from '../../../support/last-deletes.js';
 
-const deletion = (key: string) => ({ type: 'delete', key: Buffer.from(key), condition: ALWAYS }) as const;
-
-function deletesOf(keys: readonly string[]): LastDeletes {
-  return new LastDeletes(withLastDeletes(keys.map(deletion)).lastDeletes ?? new Uint8Array());
-}
-
-test('only plain deletes at the end are extracted', () => {
-  const others: KeyRequest[] = [deletion('a'), { ...deletion('b'), returnOld: true }];
-  expect(withLastDeletes(others)).toEqual({ requests: others });
-  expect(withLastDeletes([...others, deletion('c')])).toEqual({
-    requests: others,
-    lastDeletes: Uint8Array.of(1, 0x63),
-  });
-});
+const deletesOf = (keys: readonly string[]): LastDeletes => new LastDeletes(encodeLastDeletes(keys));
 
 test('every remaining key is recognized, whatever its length', () => {
   const keys = [1, 2, 127, 128, 129, 1_000, 3].map((length) => 'k'.repeat(length));

@@ -1,7 +1,6 @@
 /** Checks that the fast path of a partition admits nothing that its slow path would delay or refuse. */
 import type { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
 import { ALWAYS, type GetRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/protocol/requests.js';
-import { isScripted } from '../../../../src/protocol/programs.js';
 import { areComplete } from '../../../../src/core/store/watch/invalidations.js';
 
 /** Describes a disagreement on a read or a set of the key, or on `actual`. It executes none of them. */
@@ -24,7 +23,6 @@ function slowPathObjection(service: PartitionService, request: GetRequest | KeyW
   const barrier = slowPath.barrierTo(request);
   if (barrier !== undefined) return barrier === 'wait' ? 'the partition delays it' : barrier.message;
   if (slowPath.locks['blockersOf'](request, Infinity).length > 0) return 'its key is locked';
-  if (isScripted(request) && slowPath['scripts']['long'].mustWait(request)) return 'a long script delays it';
   if (request.type !== 'get') return deps.replicaRefusal?.()?.message;
   if (slowPath.newestOf(request) > deps.primary.commitIndex) return 'its key has an uncommitted change';
   if (!areComplete(deps.holds?.invalidationsOf([request]) ?? [])) return 'a near cache may serve an older value';
