@@ -29,6 +29,7 @@ const COMMON_POINTS = [
   'commands refused for lack of permission',
   'stream entries acknowledged',
   'evicted keys seen to be missing',
+  'backlogs drained in a full store',
 ] as const;
 /** Memory limits and near caches are drawn only in ecc mode. */
 const ECC_POINTS = [

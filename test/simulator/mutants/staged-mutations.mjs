@@ -3,6 +3,13 @@
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const STAGED_MUTATIONS = [
   {
+    name: 'consumers-without-reserve',
+    breaks: 'I177 c: a consumer may grow a full store by its reserve',
+    file: 'src/actors/ecc/partition/admission.ts',
+    find: '    if (!mayUseReserve(request)) return cost;',
+    put: '    if (cost.grows || !mayUseReserve(request)) return cost;',
+  },
+  {
     name: 'splices-in-text-order',
     breaks: 'I121: every offset refers to the stored text',
     scenario: 'a document is spliced on every route, and its primary fails in ecc mode',

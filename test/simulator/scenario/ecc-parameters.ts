@@ -95,7 +95,7 @@ export interface EccParameters {
 
 const KIB = 1024;
 /** The key names of a run that has only small segments. */
-const SHORT_KEY_BYTES = 1_024;
+export const SHORT_KEY_BYTES = 1_024;
 
 /** Between bursts of faults the groups become whole again, which plugs and migrations need. */
 const BURST = { everyMs: 2_500, lastsMs: 700 } as const;
@@ -211,16 +211,20 @@ interface Eviction {
 }
 
 /** As on a real node, the minimum memory limit follows from the layout, and is small if the largest segment is. */
-function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
-  if (!draw.percent('values are evicted', 10)) return undefined;
+export function drawLayoutOfLittleMemory(draw: Draw): SegmentLayout {
   const largest = { count: MAX_SEGMENTS, bytes: 16 * KIB };
-  const layout = new SegmentLayout(
+  return new SegmentLayout(
     draw.one(
       'layout of little memory',
       [{ count: 400, bytes: 4 * KIB }, largest],
       [{ count: 16, bytes: 8 * KIB }, largest],
     ),
   );
+}
+
+function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
+  if (!draw.percent('values are evicted', 10)) return undefined;
+  const layout = drawLayoutOfLittleMemory(draw);
   const minBytes = minMemoryLimitBytes({ k, m, layout });
   const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl', 'volatile-lru');
   // All nodes have the same limit, because a node that returns with less cannot hold its share for minutes.

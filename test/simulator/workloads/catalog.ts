@@ -13,6 +13,7 @@ import { EVENTS } from './events.workload.js';
 import { EXPIRING_KEYS } from './expiring-keys.workload.js';
 import { FLUSHES } from './flushes.workload.js';
 import { FULL_CACHE } from './full-cache.workload.js';
+import { FULL_QUEUE } from './full-queue.workload.js';
 import { HASHES } from './hashes.workload.js';
 import { HISTORY } from './history.workload.js';
 import { HOT_KEYS } from './hot-keys.workload.js';
@@ -52,6 +53,7 @@ export const WORKLOADS: readonly Workload[] = [
   EXPIRING_KEYS,
   FLUSHES,
   FULL_CACHE,
+  FULL_QUEUE,
   HASHES,
   HISTORY,
   HOT_KEYS,

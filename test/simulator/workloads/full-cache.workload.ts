@@ -14,7 +14,7 @@ import type { Workload } from './workload.js';
 const MAX_LASTING_KEYS = 20;
 const DEPTH = 8;
 /** Faults and tiny flow limits leave too little time to fill the smallest limit that a node accepts. */
-const RAFT_LIMIT_BYTES = 300_000;
+export const RAFT_LIMIT_BYTES = 300_000;
 
 interface Written {
   readonly key: string;
