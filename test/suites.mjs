@@ -120,6 +120,7 @@ export const LONG = [
   'redis-clients/sentinel-spreading',
   'redis-clients/transactions',
   'redis-clients/watched-misses',
+  'redis-clients/whole-keyspace',
   'redis-clients/woken-clients',
   'redis-clients/write-order',
   'redis/commands/backlog',

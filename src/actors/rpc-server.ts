@@ -6,7 +6,7 @@
  * Inputs: KvRequests and topology updates. Outputs: a KvAnswer to each caller, and the requests to execute to the shard
  * store (as KvPlane).
  */
-import { asDcacheError, DcacheError } from '../base/errors.js';
+import { asDcacheError, DcacheError, reasonOf } from '../base/errors.js';
 import { appliedVersion, type Features, featuresOf } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
@@ -26,6 +26,8 @@ import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
 import { fromPortable, toPortable } from '../service/portable-collections.js';
 import { VersionGate } from '../service/version-gate.js';
+import { partitionsOf } from '../core/cluster/map/slot-table.js';
+import { slotsOfDatabase } from '../protocol/databases.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 import { type NumberedPage, numberedScan, type PageOptions } from '../service/numbered-scan.js';
 import { Activity } from '../service/reports/activity/activity.js';
@@ -318,6 +320,25 @@ export class RpcServer {
     });
     if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);
     return { keys: answer.keys, otherDbKeys: answer.otherDbKeys ?? NO_OTHER_DB_KEYS };
+  }
+
+  /** Waits until a staged batch that has committed has flushed these databases, and then does what follows any flush. */
+  async finishFlush(authContext: AuthContext, databases: readonly number[]): Promise<void> {
+    try {
+      // A count waits for the batches that precede it (I50).
+      await this.countKeys(
+        authContext,
+        partitionsOf(
+          slotsOf(this.topology.current),
+          databases.flatMap((database) => slotsOfDatabase(database)),
+        ),
+      );
+      if (databases.some((database) => retiresDictionaries({ type: 'flush', database })))
+        await this.retireDictionaries?.();
+    } catch (error) {
+      const message = `the flush has taken effect, but its keys or compression dictionaries may still be in memory (${reasonOf(error)})`;
+      throw new DcacheError('OUTCOME_UNKNOWN', message, { cause: error });
+    }
   }
 
   /** Whether the users, the settings and the cluster version are known (I65). They arrive together. */

@@ -20,6 +20,8 @@ export const FEATURE_VERSIONS = {
   watchedMisses: 17,
   /** A program reports the state in which it found the keys that it did not declare, for CLIENT TRACKING. */
   reportedReads: 17,
+  /** Commands on the whole keyspace lock their databases, and a staged batch may flush one (I190, I191). */
+  databaseLocks: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

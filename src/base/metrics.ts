@@ -488,7 +488,7 @@ export const METRICS = {
   nonAtomicFallbacks: {
     type: 'counter',
     name: 'dcache_non_atomic_fallbacks_total',
-    help: 'Redis commands and transactions that could not run atomically, and ran in steps.',
+    help: 'Commands on all keys that ran partition by partition, because some node had not been upgraded.',
     labels: ['kind'],
     values: ['keys'],
   },

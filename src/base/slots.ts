@@ -82,9 +82,14 @@ export function evenRange(number: number, partitions: number): SlotRange {
   return { first: firstOf(number), last: firstOf(number + 1) - 1 };
 }
 
-/** Returns some key of the slot, which takes about a millisecond. */
+const KEYS_BY_SLOT = new Map<number, Uint8Array>();
+
+/** Returns some key of the slot, which must not be modified. The first call for a slot takes about a millisecond. */
 export function keyInSlot(slot: number): Uint8Array {
+  const known = KEYS_BY_SLOT.get(slot % SLOT_COUNT);
+  if (known !== undefined) return known;
   const key = Uint8Array.of(0x6b, 0, 0);
   for (let pair = 0; slotOf(key) !== slot % SLOT_COUNT; pair++) [key[1], key[2]] = [pair >> 8, pair];
+  KEYS_BY_SLOT.set(slot % SLOT_COUNT, key);
   return key;
 }

@@ -68,6 +68,23 @@ export function databaseOf(key: Uint8Array): number {
   return Math.max(0, number);
 }
 
+/** @param database A database number, or ALL_DATABASES. */
+export function isInDatabase(key: Uint8Array, database: number): boolean {
+  return database === ALL_DATABASES || database === databaseOf(key);
+}
+
+/** A set of databases, with one bit for each. */
+export type DatabaseSet = number;
+
+/** @param database A database number, or ALL_DATABASES. */
+export function setOfDatabase(database: number): DatabaseSet {
+  return database === ALL_DATABASES ? 2 ** DATABASES - 1 : 1 << database;
+}
+
+export function hasDatabaseOf(databases: DatabaseSet, key: Uint8Array): boolean {
+  return databases !== 0 && (databases & (1 << databaseOf(key))) !== 0;
+}
+
 /** Returns a view of the name by which clients know a key. */
 export function nameOf(key: Uint8Array): Uint8Array {
   return databaseOf(key) === 0 ? key : key.subarray(MARK_BYTES);

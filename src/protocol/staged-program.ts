@@ -6,6 +6,7 @@
  */
 import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
+import { EMPTY_BYTES } from '../base/bytes.js';
 import { ITEMS_PER_SLICE, type Paced } from '../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../base/paced-bytes.js';
 
@@ -14,10 +15,16 @@ export const STAGED_TAG = 132;
 /** Covers the type tag, and the free space that a ByteWriter requires before a varint. */
 const SPARE_BYTES = 16;
 
-export function* asStagedProgram(keys: readonly Uint8Array[], program: Uint8Array | PendingBytes): Paced<Uint8Array> {
+/** @param head The first bytes of the program. */
+export function* asStagedProgram(
+  keys: readonly Uint8Array[],
+  program: Uint8Array | PendingBytes,
+  head: Uint8Array = EMPTY_BYTES,
+): Paced<Uint8Array> {
   const declared = yield* pendingLists([keys]);
-  const writer = new ByteWriter(declared.length + program.length + SPARE_BYTES).uint8(STAGED_TAG);
+  const writer = new ByteWriter(declared.length + head.length + program.length + SPARE_BYTES).uint8(STAGED_TAG);
   yield* declared.writeTo(writer);
+  writer.raw(head);
   yield* program instanceof Uint8Array ? writeRawPaced(writer, program) : program.writeTo(writer);
   return writer.finishView();
 }

@@ -8,6 +8,7 @@
  * Any other number is also a valid start of a page, and one beyond the last range is the end.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
+import type { SlotRange } from '../base/slots.js';
 import {
   joinCursor,
   MAX_RANGE_NUMBER,
@@ -16,19 +17,16 @@ import {
   splitCursor,
 } from '../core/cluster/map/scan-ranges.js';
 import type { SlotTable } from '../core/cluster/map/slot-table.js';
-import type { ScanEntry } from '../protocol/replies.js';
+import type { NumberedPage } from '../core/store/overlay/locked-databases.js';
 import { decodePosition, encodePosition } from '../core/store/scan/scan-cursor.js';
 import type { ScanReply, ScanRequest } from '../core/store/scan/scan-page.js';
 
 const TAGS = 2 ** 32;
 const LOWEST_TAG = -(2 ** 31);
 
-export type PageOptions = Pick<ScanRequest, 'within' | 'invalidates' | 'maxVisits'>;
+export type { NumberedPage };
 
-export interface NumberedPage {
-  readonly entries: readonly ScanEntry[];
-  readonly next: number;
-}
+export type PageOptions = Pick<ScanRequest, 'within' | 'invalidates' | 'maxVisits'>;
 
 /**
  * @param slots The partitions in ecc mode, whose cursors start with a range (core/cluster/map/scan-ranges.ts).
@@ -51,9 +49,21 @@ export async function numberedScan(
   return { entries, next: numberOf(page.cursor, isPartitioned) };
 }
 
-/** Returns the number of a position in the range that has `slot`. `fraction` is from 0 up to but excluding 1. */
-export function numberAt(slots: SlotTable, slot: number, fraction: number): number {
-  return 1 + rangeNumberAt(slots, slots.ownerOf(slot)?.first ?? 0) * TAGS + Math.floor(fraction * TAGS);
+/** Returns the number of a random position among the slots `within`, or undefined if there are none. */
+export function randomNumber(
+  slots: SlotTable | undefined,
+  within: readonly SlotRange[],
+  random: () => number,
+): number | undefined {
+  let offset = Math.floor(random() * within.reduce((sum, { first, last }) => sum + last - first + 1, 0));
+  for (const { first, last } of within) {
+    if (first + offset <= last) {
+      const range = slots === undefined ? 0 : rangeNumberAt(slots, slots.ownerOf(first + offset)?.first ?? 0);
+      return 1 + range * TAGS + Math.floor(random() * TAGS);
+    }
+    offset -= last - first + 1;
+  }
+  return undefined;
 }
 
 function isBeyondEnd(range: number, slots: SlotTable | undefined): boolean {

@@ -9,7 +9,7 @@ import { openCaptureLink } from '../../src/net/grpc/capture-client.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
 import { convertCapture } from '../../src/node/backup/convert-capture.js';
-import { tempKeyInSlot } from '../../src/redis/requests/temporary-key.js';
+import { tempKeyInSlot } from '../../src/transfer/migrate/temporary-key.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';

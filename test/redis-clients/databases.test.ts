@@ -91,13 +91,13 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
   });
 
-  test('a script may query many patterns and names, but not unlimited new patterns', async () => {
+  test('a script may query many patterns and names, also those that follow from earlier ones', async () => {
     const third = programs[2]!;
     await third.mset('worker:599', '1', 'chain', '1');
     const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";
     expect(await third.eval(many, 1, 'chain')).toBe(1);
-    const endless = "local p = 'chain' while #redis.call('KEYS', p) > 0 do p = p .. '*' end";
-    await expect(third.eval(endless, 0)).rejects.toThrow('with new patterns; nothing was changed');
+    const chained = "local p = 'chain' while #p < 50 and #redis.call('KEYS', p) > 0 do p = p .. '*' end return #p";
+    expect(await third.eval(chained, 0)).toBe(50);
     await Promise.all(Array.from({ length: 600 }, (_, i) => third.set(`long:${i}`.padEnd(1_000, '.'), '1')));
     expect(await third.eval("return #redis.call('KEYS', 'long:*')", 0)).toBe(600);
   });

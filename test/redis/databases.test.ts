@@ -4,11 +4,11 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { databaseOf, nameOf } from '../../src/protocol/databases.js';
-import { isWrite, type KvRequest } from '../../src/protocol/requests.js';
+import { type KvRequest } from '../../src/protocol/requests.js';
 import { Access } from '../../src/service/access.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';
-import { newestStore } from '../support/newest-formats.js';
 import type { RedisSocket } from '../support/redis-socket.js';
+import { EmptyCache } from './scripts/empty-cache.js';
 
 let port: FakeRedisPort;
 let client: RedisSocket;
@@ -16,12 +16,12 @@ let access: Access;
 let requests: KvRequest[];
 
 beforeEach(async () => {
-  const store = newestStore();
+  const cache = new EmptyCache();
   requests = [];
   access = new Access();
   port = await FakeRedisPort.open((request) => {
     requests.push(request);
-    return Promise.resolve(isWrite(request) ? store.apply(request) : store.read(request, 1_000));
+    return Promise.resolve(cache.answer(request));
   }, access);
   client = await port.connect();
 });

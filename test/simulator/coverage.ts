@@ -14,6 +14,7 @@ const COMMON_POINTS = [
   'large collections changed or ended',
   'scripts carried out',
   'keys moved between databases',
+  'whole databases read',
   'queues found linearizable',
   'waits served after a take-over',
   'waits served in their order',

@@ -7,7 +7,7 @@ import { assert } from '../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { finished } from '../../src/base/paced.js';
-import type { BatchWrite, LoggedWrite } from '../../src/core/store/log/logged-writes.js';
+import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import type { WriteReply } from '../../src/protocol/replies.js';
@@ -20,6 +20,7 @@ import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { withoutReports } from '../../src/redis/requests/program-request.js';
 import { NodeScripts } from '../../src/redis/server/node-scripts.js';
+import { stepsOf } from './apply-batch.js';
 import { NEWEST_RULES } from './newest-formats.js';
 
 export const START_MS = 1_000_000;
@@ -92,10 +93,10 @@ export class StagedStore {
   }
 
   /** Yields the writes of a batch. Each must be logged before the next is taken. */
-  *entriesOf(pieces: readonly PlannedPiece[], commits = true): Generator<BatchWrite, void> {
+  *entriesOf(pieces: readonly PlannedPiece[], commits = true): Generator<LoggedWrite, void> {
     for (const piece of pieces) yield { type: 'stage', batch: '1.1', piece };
     yield { type: 'resolve', batch: '1.1', commits };
-    while (!this.store.batches.isEmpty) yield { type: 'step', batch: '1.1' };
+    yield* stepsOf(() => this.store, '1.1');
   }
 
   /** Applies a write after it has been through the encoding of the log. */
@@ -126,6 +127,9 @@ export class StagedStore {
       skewOf: () => 0,
       isLocal: () => false,
       absenceOf: () => undefined,
+      slots: undefined,
+      lockDatabase: () => Promise.resolve(),
+      read: (request) => Promise.resolve(store.read(request, store.timeMs)),
       tryLock: () => undefined,
       tryRead: () => undefined,
       pause: () => Promise.resolve(),

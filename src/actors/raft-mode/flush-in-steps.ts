@@ -41,7 +41,7 @@ export async function flushInSteps(
  * Lists the keys of a step, so that no replica searches its index.
  * @param isFirst The applied state may then lack earlier writes, so the next step looks at the same tags again.
  */
-function withTags(step: Flush, known: readonly number[] | undefined, isFirst: boolean): Flush {
+export function withTags(step: Flush, known: readonly number[] | undefined, isFirst: boolean): Flush {
   if (known === undefined) return step;
   const { fromTag = FIRST_TAG } = step;
   const ahead = known.filter((tag) => tag >= fromTag);

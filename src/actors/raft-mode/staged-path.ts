@@ -11,7 +11,9 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import { type Completion, completionsOf } from '../../protocol/completions.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { throwIfUndecodable } from '../../protocol/replies.js';
+import type { DatabasePart } from '../../core/store/overlay/locked-databases.js';
+import { setOfDatabase } from '../../protocol/databases.js';
+import { type KvReply, throwIfUndecodable } from '../../protocol/replies.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
 import { SegmentKvStore } from '../../core/store/segment-kv-store.js';
 import { CompressedSize } from '../../core/store/staged/compressed-size.js';
@@ -30,8 +32,9 @@ import { asReserveRefusal } from '../data/reserve-refusals.js';
 import type { WorkingMemory } from '../../service/working-memory.js';
 import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../locked-keys/key-snapshots.js';
 import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
-import { Conflict, copyHorizonMs, type KeySource } from '../staged/key-source.js';
+import { Conflict, copyHorizonMs, type DatabaseRead, type KeySource } from '../staged/key-source.js';
 import { type StagedOutcome, runStaged, withKeyOverhead } from '../staged/run-staged.js';
+import { type Flush, withTags } from './flush-in-steps.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
 import { LockWaiters } from './lock-waiters.js';
 import type { RequestErrors } from './request-errors.js';
@@ -212,6 +215,7 @@ export class StagedPath {
     if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
     await this.until(running, () => !this.deps.isWithinEntry());
     holder.isInvalidated = false;
+    holder.readDatabases = 0;
     const existing: Uint8Array[] = [];
     const source = this.sourceFor(running, horizonMs, existing);
     const wallMs = (): number => this.deps.readTimeMs() - store.clockOffsetMs;
@@ -231,10 +235,11 @@ export class StagedPath {
     const { encodedReply, isStopped, events = [] } = outcome;
     if (isStopped) return encodedReply;
     await this.validate(running);
-    if (outcome.writes.length + events.length === 0) return encodedReply;
+    if (outcome.writes.length + events.length + outcome.cleared.length === 0) return encodedReply;
     if (outcome.writes.some((write) => this.deps.errors.namesQuarantinedKey(write)))
       throw quarantineError('a key of the request');
     try {
+      if (outcome.cleared.length > 0 && this.deps.errors.isPaused('flush')) throw quarantineError('flushing');
       await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces, encodedReply);
     } catch (error) {
       throw outcome.mayUseReserve === true ? asReserveRefusal(error) : error;
@@ -280,6 +285,7 @@ export class StagedPath {
     if (this.deps.store.batches.isEmpty) this.busy = { sinceMs: this.deps.scheduler.nowMs(), first: batch };
     for (const piece of pieces) {
       requireDone(await this.log([{ type: 'stage', batch, piece }]));
+      this.deps.writes.invalidateFor(decodePiece(piece.bytes));
       this.deps.metrics.counter('stagedEntries', { phase: 'stage' }).add();
       await this.validate(running);
     }
@@ -314,11 +320,19 @@ export class StagedPath {
   private async finish(id: string, term: number): Promise<void> {
     const { deps } = this;
     this.applying.add(id);
+    // A step whose outcome is unknown may end the batch at any time, so its flush is never repeated behind it.
+    let flushedPiece = -1;
     for (
       let batch = deps.store.batches.all.get(id);
       batch !== undefined && deps.term() === term && !deps.errors.isPaused('batches');
       batch = deps.store.batches.all.get(id)
     ) {
+      const { nextCleared, first } = batch;
+      if (nextCleared !== undefined && first !== flushedPiece) {
+        if (await this.tryFlush(id, nextCleared)) flushedPiece = first;
+        else await this.sleep(RETRY_MS);
+        continue;
+      }
       const piece = batch.state === 'committed' ? batch.pieces.get(batch.first) : undefined;
       const write: BatchWrite = batch.isResolved
         ? { type: 'step', batch: id }
@@ -341,6 +355,41 @@ export class StagedPath {
     }
     this.applying.delete(id);
     this.releaseWaiters();
+  }
+
+  /** Flushes a database for a committed batch. Returns false if that must begin again (I191 c). */
+  private async tryFlush(id: string, database: number): Promise<boolean> {
+    const { store } = this.deps;
+    const first: Flush = { type: 'flush', ...(database > 0 && { database }) };
+    const term = this.deps.term();
+    for (let step = first; this.deps.term() === term && store.batches.all.get(id)?.nextCleared === database;) {
+      const outcome = await this.log([withTags(step, store.tagsOf(database), false)]);
+      if (typeof outcome !== 'object' || outcome.type !== 'flush') return false;
+      if (outcome.nextTag === undefined) return true;
+      step = { ...first, fromTag: outcome.nextTag };
+    }
+    return false;
+  }
+
+  private async lockDatabase(running: Running, { database }: DatabasePart): Promise<void> {
+    const { holder } = running;
+    const databases = setOfDatabase(database);
+    await this.until(running, () => this.yielding === 0 && this.deps.locks.tryLockDatabases(holder, databases));
+    const { writes, store } = this.deps;
+    // An entry lets the writes in flight finish, which would otherwise invalidate the attempt.
+    const needsEntry = writes.hasQueue || writes.isInProgress || store.isMaintenanceDueAt(this.deps.readTimeMs());
+    if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
+    await this.until(running, () => !this.deps.isWithinEntry());
+    holder.readDatabases |= databases;
+  }
+
+  private async readDatabase(request: DatabaseRead): Promise<KvReply> {
+    if (request.type === 'scan' && request.invalidates === true && request.cursor.length === 0) {
+      const isApplied = new Promise((resolve) => this.deps.writes.invalidatePrefix(request.prefix, resolve));
+      this.deps.flushLater();
+      if ((await isApplied) !== true) throw new Conflict();
+    }
+    return this.deps.store.read(request, this.deps.readTimeMs());
   }
 
   /** @param existing Receives the keys that are found. */
@@ -368,6 +417,9 @@ export class StagedPath {
       skewOf: () => 0,
       isLocal: () => true,
       absenceOf: (key) => watch?.misses.absenceOf(key),
+      slots: undefined,
+      lockDatabase: (part) => this.lockDatabase(running, part),
+      read: (request) => this.readDatabase(request),
       tryLock: (key) => (locks.tryLock(running.holder, key) ? describe(key) : undefined),
       tryRead: (read) => store.read(read, nowMs),
       pause: () => this.pause(running),

@@ -16,6 +16,7 @@ import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
 import { ALL_DATABASES } from '../../protocol/databases.js';
 import { NotedMisses } from '../../core/store/noted-misses.js';
+import type { Piece } from '../../core/store/staged/pieces.js';
 import { isWatchOfMiss, WatchedMisses } from '../../core/store/watch/watched-misses.js';
 import type { ReadReply, WriteReply } from '../../protocol/replies.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
@@ -121,6 +122,12 @@ export class WritePath {
   invalidatePrefix(prefix: Uint8Array, onEnd: (isApplied: boolean) => void): void {
     this.noted.invalidatePrefix(prefix);
     this.addEntry([], (outcome) => onEnd(outcome === undefined));
+  }
+
+  /** Call it once the piece is staged. Reads of its keys wait from then on, so no further miss of them is noted. */
+  invalidateFor({ keys, clears }: Piece): void {
+    for (const key of keys) this.noted.invalidate(key);
+    if (clears !== undefined) this.noted.invalidateDatabase(clears);
   }
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
@@ -344,8 +351,6 @@ export class WritePath {
   private settled(write: LoggedWrite): LoggedWrite {
     // The keys of an uploaded write are not known here.
     if (write.type === 'execute') this.noted.invalidateDatabase(ALL_DATABASES);
-    // From here on, reads of the batch's keys wait for it, so no further miss of them is noted.
-    if (write.type === 'resolve' && write.commits) this.noted.invalidateDatabase(ALL_DATABASES);
     return write.type === 'finish' ? { ...write, write: this.noted.settle(write.write) } : write;
   }
 

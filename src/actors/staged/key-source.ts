@@ -1,7 +1,9 @@
 /** Defines how a staged program locks and reads keys. Each mode implements it. */
+import type { SlotTable } from '../../core/cluster/map/slot-table.js';
+import type { DatabasePart } from '../../core/store/overlay/locked-databases.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
-import type { GetReply, ReadReply } from '../../protocol/replies.js';
-import type { GetRequest } from '../../protocol/requests.js';
+import type { GetReply, KvReply, ReadReply } from '../../protocol/replies.js';
+import type { GetRequest, KvRequest } from '../../protocol/requests.js';
 import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 
 /** Signals that an attempt has lost a lock or seen a key change. It has had no effect. */
@@ -9,6 +11,8 @@ export class Conflict extends Error {}
 
 /** An inspect locks its key. A get is for a key that is locked. */
 export type StagedRead = Parameters<ReadKey>[0];
+
+export type DatabaseRead = Extract<KvRequest, { readonly type: 'scan' | 'count' }>;
 
 export interface ReadReceiver {
   /** @param snapshot Null for a missing key. */
@@ -31,6 +35,12 @@ export interface KeySource extends Pick<RemoteKeys, 'areColocated' | 'skewOf'> {
   tryRead(read: GetRequest): ReadReply | undefined;
   /** Answers each read once. It and `pause` reject with a Conflict once the attempt cannot succeed. */
   fetch(reads: readonly StagedRead[], receiver: ReadReceiver): Promise<void>;
+  /** The division of the slots in ecc mode. */
+  readonly slots: SlotTable | undefined;
+  /** Resolves once no other request can change a key of the part. It rejects like `fetch`. */
+  lockDatabase(part: DatabasePart): Promise<void>;
+  /** Answers a scan or count of a locked database. */
+  read(request: DatabaseRead): Promise<KvReply>;
   /** Lets other requests run. */
   pause(): Promise<void>;
 }

@@ -4,6 +4,7 @@ import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply } from '../../protocol/replies.js';
 import type { GetRequest } from '../../protocol/requests.js';
 import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
+import { DatabaseReads } from './database-reads.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import type { KeySource } from './key-source.js';
 import { StagedKeys } from './staged-keys.js';
@@ -16,6 +17,7 @@ const FIELD_BYTES = 400;
 export class MeteredKeys extends StagedKeys {
   /** What the overlay of the current run holds. */
   runBytes = 0;
+  readonly databases: DatabaseReads;
   private decodedBytes = 0;
   private receivedBytes = 0;
   private readonly claim: Pick<ExecutionClaim, 'onUsage'>;
@@ -23,6 +25,25 @@ export class MeteredKeys extends StagedKeys {
   constructor(source: KeySource, claim: Pick<ExecutionClaim, 'onUsage'>) {
     super(source);
     this.claim = claim;
+    this.databases = new DatabaseReads({
+      source,
+      onUnanswered: () => (this.isRunInvalid = true),
+      isMissing: (name) => this.isMissing(name),
+      missingCount: () => this.missingCount,
+      onReceived: (bytes) => {
+        this.receivedBytes += bytes;
+        this.checkUsage();
+      },
+    });
+  }
+
+  override get hasMisses(): boolean {
+    return super.hasMisses || this.databases.hasMisses;
+  }
+
+  override async fetch(): Promise<void> {
+    await this.databases.fetch();
+    await super.fetch();
   }
 
   /** Returns the function through which a new run reads. */

@@ -4,6 +4,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { forEachPaced } from '../../base/paced.js';
 import { Prng } from '../../base/prng.js';
 import { inSlices } from '../../base/scheduling/slices.js';
+import { isInDatabase } from '../../protocol/databases.js';
 import { fieldsIn } from '../../protocol/fields.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
@@ -52,10 +53,15 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   const nowMs = deps.wallMs();
   const program = deps.engine.openStaged(deps.script, declared, deps.waitedMs);
   const waits = { allowance: 0, left: 0 };
-  const run = (): Promise<StagedResult | undefined> => runOnce(deps, program, keys, nowMs, waits);
+  const run = async (): Promise<StagedResult | undefined> => {
+    const result = await runOnce(deps, program, keys, nowMs, waits);
+    if (keys.hasMisses) await keys.fetch();
+    if (await inSlices(keys.databases.hasLostKeys(), source)) keys.isRunInvalid = true;
+    return result;
+  };
   const beforeRetry = (): Promise<void> => {
     if (program.resultIfKilled() !== undefined) throw new Conflict();
-    if (waits.left === 0) waits.allowance = WAITS_FACTOR * Math.max(1, waits.allowance);
+    if (waits.left <= 0) waits.allowance = WAITS_FACTOR * Math.max(1, waits.allowance);
     waits.left = waits.allowance;
     return source.pause();
   };
@@ -69,7 +75,12 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
     const result = program.resultIfKilled() ?? outcome;
     assert(result !== undefined, 'a valid run has a result');
     const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
-    return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
+    const stored = (name: string): StoredKey | undefined => {
+      const known = keys.find(name);
+      const isCleared = known !== undefined && result.cleared.some((each) => isInDatabase(known.key, each));
+      return isCleared ? undefined : storedKey(known, copiesUntilMs);
+    };
+    return { ...result, stored };
   } finally {
     program.release();
   }
@@ -102,6 +113,7 @@ async function runOnce(
     consumersOf: (key) => keys.find(toLatin1(key))?.snapshot.consumers ?? 1,
     reservedMs: (key) => keys.find(toLatin1(key))?.snapshot.reservedMs,
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
+    databases: keys.databases,
     onUsage: (bytes) => (keys.runBytes = bytes),
   };
   const slices = program.run(keys.beginRun(), nowMs, remote);

@@ -30,6 +30,8 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
   missCount = 0;
   /** What the attempt has cost so far, as the bytes that could have been fetched instead. */
   costBytes = 0;
+  /** The number of locked keys that are missing. */
+  protected missingCount = 0;
   private readonly source: KeySource;
   /** The keys by name in Latin-1, with null for a missing one. `eager` ones are awaited by the next command. */
   private readonly keys = new LargeMap<StagedKey | null | 'wanted' | 'eager'>();
@@ -48,6 +50,10 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
   find(name: string): StagedKey | undefined {
     const known = this.keys.get(name);
     return known instanceof StagedKey ? known : undefined;
+  }
+
+  protected isMissing(name: string): boolean {
+    return this.keys.get(name) === null;
   }
 
   readonly read: ReadKey = (request) => {
@@ -121,6 +127,7 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
   }
 
   private noteAbsence(key: Uint8Array, wasGuessed: boolean): void {
+    this.missingCount++;
     const absence = this.source.absenceOf(key);
     if (absence !== undefined) this.onAbsence(key, absence, wasGuessed);
   }

@@ -288,20 +288,27 @@ export class Primary {
     this.newest?.recorder.completions.raw(changes);
   }
 
-  /** Deletes all keys with a separate entry (I23). The reply must wait for `index`. */
-  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number } {
+  /**
+   * Deletes all keys with a separate entry (I23). The reply must wait for `index`.
+   * @param isOnlyBatch Whether the one staged batch of the partition asks for it, and so has written nothing yet.
+   */
+  removeAllKeys(id?: WriteId, isOnlyBatch = false): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
-    return this.logDirectly(() => this.flushKeys(newest, id));
+    return this.logDirectly(() => this.flushKeys(newest, id, isOnlyBatch));
   }
 
-  private flushKeys(newest: RecordedStore, id: WriteId | undefined): ReturnType<Primary['removeAllKeys']> {
+  private flushKeys(
+    newest: RecordedStore,
+    id: WriteId | undefined,
+    isOnlyBatch: boolean,
+  ): ReturnType<Primary['removeAllKeys']> {
     this.append(newest.recorder.takeEntry());
     const index = this.deps.state.log.lastIndex + 1;
     newest.recorder.observer?.onAllChanged('the keys were flushed');
     // The buckets that a staged batch has written for another database have no head yet. They survive an
     // entry that is only a header, which covers the keys whose value has a lower version than that of its index.
-    const clears = newest.notes.batchBytes === 0;
+    const clears = isOnlyBatch || newest.notes.batchBytes === 0;
     // Only its entry could roll a flush back.
     this.isTorn = true;
     const removed = clears ? newest.clear(index) : newest.segments.flush(this.versions.versionAt(index));

@@ -59,7 +59,7 @@ export interface PrimaryPartition
    * Deletes all keys with a single entry, however many there are. The reply must wait for `index`. Call it only while
    * serving.
    */
-  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number };
+  removeAllKeys(id?: WriteId, isOnlyBatch?: boolean): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
   readonly versions: Pick<

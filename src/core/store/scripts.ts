@@ -52,6 +52,8 @@ export class KeyNeeded extends Error {
 export interface StagedResult extends ScriptReply {
   /** The effects, as the overlay returns them for remote keys. A stopped program has none. */
   readonly writes: readonly KeyRequest[];
+  /** The databases, or ALL_DATABASES, that are flushed before those effects. */
+  readonly cleared: readonly number[];
   /** By how many bytes each written key grows, with its name. It is negative for a key that shrinks or is deleted. */
   readonly growth: Iterable<{ readonly key: Uint8Array; readonly bytes: number }>;
 }

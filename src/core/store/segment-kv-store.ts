@@ -248,7 +248,7 @@ export class SegmentKvStore implements KvStore {
     if (!limiter.formats.protectsKeys || !limiter.isLimited) return work();
     let own: ReadonlyMap<string, Uint8Array> | undefined;
     const ownKeys = (): typeof own => write && (own ??= ownKeysOf(write));
-    evictor.isKeyProtected = (key) => ownKeys()?.has(toLatin1(key)) === true || this.batches.isLocked(key);
+    evictor.isKeyProtected = (key) => ownKeys()?.has(toLatin1(key)) === true || this.batches.isNamed(key);
     allocator.ownKeys = () => ownKeys()?.values() ?? [];
     try {
       return work();
@@ -408,6 +408,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
     for (const rule of FORMAT_RULES) this.segments.limiter.formats[rule] = before.limiter.formats[rule];
     this.segments.limiter.evictsCollections = before.limiter.evictsCollections;
+    this.segments.limiter.reservedBytes = before.limiter.reservedBytes;
     this.segments.evictor.adoptRules();
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;

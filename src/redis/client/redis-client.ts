@@ -10,7 +10,6 @@ import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { keyIn, nameOf } from '../../protocol/databases.js';
-import type { ScanEffect } from '../../protocol/requests.js';
 import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
 import type { Subject } from '../../net/protocols/pubsub/channels.js';
 import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
@@ -32,7 +31,6 @@ import type { CommandSpec } from '../spec/command-spec.js';
 import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ConnectionMemory } from './connection-memory.js';
-import type { EarlierKeyspace } from './earlier-keyspace.js';
 import type { ReplyTurns } from './reply-turns.js';
 import { listedSlots, ownSlots, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
@@ -219,8 +217,8 @@ export class RedisClient {
   resumePaused: (() => void) | undefined;
   /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
-  /** Set while EXEC runs a command that must not see the transaction's later writes. */
-  earlierKeyspace: EarlierKeyspace | undefined;
+  /** The number of keys by database, while EXEC runs an INFO that must not see the transaction's later writes. */
+  earlierCounts: readonly number[] | undefined;
   /** Whether the client has announced that it will disconnect. */
   isQuitting = false;
 
@@ -276,13 +274,8 @@ export class RedisClient {
     limit: number,
     options: PageOptions,
   ): Promise<NumberedPage> {
-    const { node, authContext, earlierKeyspace } = this;
-    const { within } = options;
-    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, options);
-    if (earlierKeyspace !== undefined) {
-      const deleted = from === 0 ? earlierKeyspace.deletedLater(keyIn(database, prefix), within) : [];
-      page = { ...page, entries: deleted.concat(earlierKeyspace.page(page.entries)) };
-    }
+    const { node, authContext } = this;
+    const page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, options);
     if (database === 0) return page;
     return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
   }
@@ -291,9 +284,9 @@ export class RedisClient {
   async countKeys(onlyExpiring = false): Promise<readonly number[]> {
     const { service, owners } = this.node;
     const within = owners && ownSlots(owners);
-    const earlier = onlyExpiring ? undefined : this.earlierKeyspace;
+    if (!onlyExpiring && this.earlierCounts !== undefined) return this.earlierCounts;
     const { keys, otherDbKeys } = await service.countKeys(this.authContext, within, onlyExpiring);
-    return earlier?.counts([keys, ...otherDbKeys], within) ?? [keys, ...otherDbKeys];
+    return [keys, ...otherDbKeys];
   }
 
   /**
@@ -301,9 +294,9 @@ export class RedisClient {
    * results, those for which this node is primary at the start. It yields to the event loop between pages, because local
    * keys are returned immediately.
    */
-  async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES, effect?: ScanEffect): AsyncGenerator<Uint8Array> {
+  async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
     const { owners } = this.node;
-    const options = { within: owners && listedSlots(owners), ...effect };
+    const options = { within: owners && listedSlots(owners) };
     let from = 0;
     do {
       const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE, options);

@@ -10,10 +10,10 @@ import { HYPERLOGLOG_COMMANDS } from './hyperloglog/hyperloglog-commands.js';
 import { JSON_COMMANDS } from './json/json-commands.js';
 import { DUMP_COMMANDS } from './keys/dump-commands.js';
 import { KEY_COMMANDS } from './keys/key-commands.js';
+import { KEYSPACE_COMMANDS } from './keys/keyspace-commands.js';
 import { OBJECT_COMMAND } from './keys/object-command.js';
 import { RENAME_COMMANDS } from './keys/rename-commands.js';
 import { SORT_COMMANDS } from './keys/sort-command.js';
-import { SWAPDB_COMMAND } from './keys/swap-databases.js';
 import { LIST_COMMANDS } from './list/list-commands.js';
 import { FUNCTION_COMMAND } from './scripting/function-command.js';
 import { SCRIPT_COMMANDS } from './scripting/script-commands.js';
@@ -63,8 +63,9 @@ const groups = [
   [XINFO_COMMAND],
   JSON_COMMANDS,
   KEY_COMMANDS,
+  KEYSPACE_COMMANDS,
   RENAME_COMMANDS,
-  [OBJECT_COMMAND, SWAPDB_COMMAND],
+  [OBJECT_COMMAND],
   DUMP_COMMANDS,
   TRANSACTION_COMMANDS,
   SCRIPT_COMMANDS,

@@ -10,15 +10,9 @@ export const isEval = ({ command }: QueuedCommand): boolean =>
 
 export const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
 
-export const usesKeys = (queued: QueuedCommand): boolean => queued.command.handler !== undefined || isEval(queued);
-
-const KEYSPACE_READS = new Set(['keys', 'dbsize', 'scan', 'randomkey', 'info', 'cluster']);
-
-/** Returns whether the command may list or count keys that it does not name. */
-export const readsAllKeys = ({ command }: QueuedCommand): boolean => KEYSPACE_READS.has(command.name);
-
-/** Returns whether the command is a flush or SWAPDB. */
-export const writesAllKeys = (queued: QueuedCommand): boolean => !usesKeys(queued) && writes(queued);
+/** Returns whether the command belongs to the atomic unit of its transaction. */
+export const usesKeys = (queued: QueuedCommand): boolean =>
+  queued.command.handler !== undefined || queued.command.onKeyspace !== undefined || isEval(queued);
 
 /** Returns whether the command may run although its transaction is then aborted. */
 export const isSideEffectFree = (queued: QueuedCommand): boolean =>

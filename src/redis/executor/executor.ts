@@ -25,6 +25,7 @@ import { arg, type Command, CommandError, hasArity } from '../definition/command
 import { databaseNumber } from '../definition/database-number.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { failureReply } from '../definition/error-replies.js';
+import type { ClientScope } from '../program/client-scope.js';
 import { type ScriptScope, textOf } from '../program/program.js';
 import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
 import { OK, type Reply } from '../resp/replies.js';
@@ -33,28 +34,13 @@ import { inDatabase, extractKeys } from '../spec/key-arguments.js';
 import { mayCreateKeys } from '../spec/unstorable-keys.js';
 import { unsupportedReason } from '../spec/unsupported-commands.js';
 import type { DeclaredKeys } from './declared-keys.js';
-import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';
+import type { Meter } from './meter.js';
 import type { ProgramLookups } from './program-lookups.js';
 
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** The database for subsequent commands. A script may select another one. */
   database: number;
-  /** Returns the key lists for KEYS. */
-  readonly lists: () => KeyLists;
-}
-
-/** Accounts for the work of commands. Each function may throw to stop the program. */
-export interface Meter extends Pick<KeyListener, 'onWholeRead' | 'onLargeElements'> {
-  /** If set, a command that is too large aborts all of them instead of producing an error reply. */
-  readonly refusesLarge: boolean;
-  readonly isPauseDue?: boolean;
-  /** Called with the number of bytes that a command processed, and the approximate number of fields. */
-  readonly onBytes: (bytes: number, fields: number) => void;
-  /** Called at each pause of a command that runs without time slicing. */
-  readonly onPause?: (() => void) | undefined;
-  onHeld?(bytes: number): void;
-  onCommandEnd?(): void;
 }
 
 export interface ExecutorDeps {
@@ -64,6 +50,8 @@ export interface ExecutorDeps {
   readonly declared: DeclaredKeys;
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
+  /** Set for a staged program that may use the whole keyspace. */
+  readonly client: ClientScope | undefined;
   readonly isReadOnly: boolean;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published: PublishedMessage[] | undefined;
@@ -79,8 +67,6 @@ export interface ExecutorDeps {
 
 const TYPICAL_FIELD_BYTES = 32;
 
-/** The commands on the whole keyspace, which are useless where only a few keys are available. */
-const KEYSPACE_COMMANDS = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
 /** The commands that do not count as a use of their keys, as in Redis. */
 const PROBES = new Set([
   'exists',
@@ -229,7 +215,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   private begin(words: readonly Buffer[]): Reply | Paced<Reply> {
     const command = this.commandOf(words);
     const { handler } = command;
-    if (handler === undefined) return this.withoutKeys(command.name, words.slice(1));
+    if (handler === undefined) return this.withoutKeys(command, words.slice(1));
     const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
     checkElementSizes(command, args);
     this.enter(command, args);
@@ -324,11 +310,9 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     throw new CommandError(`NOPERM the user may not use the key "${name}"`);
   }
 
-  protected withoutKeys(name: string, args: readonly Buffer[]): Reply | Paced<Reply> {
-    const {
-      nowMs,
-      deps: { scope, meter },
-    } = this;
+  protected withoutKeys({ name, onKeyspace }: Command, args: readonly Buffer[]): Reply | Paced<Reply> {
+    if (onKeyspace !== undefined) throw new DcacheError('VALUE_TOO_LARGE', 'only a staged batch locks a database');
+    const { nowMs } = this;
     switch (name) {
       case 'select':
         return this.select(arg(args, 0));
@@ -345,13 +329,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       case 'spublish':
         return this.publish(name, args);
     }
-    if (name === 'keys' && scope !== undefined) {
-      return scope
-        .lists()
-        .find({ database: scope.database, pattern: arg(args, 0) }, (names) => meter.onBytes(0, names));
-    }
-    if (!KEYSPACE_COMMANDS.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
-    throw new CommandError(`ERR ${name.toUpperCase()} operates on all keys; call it outside the script`);
+    throw new CommandError('ERR This Redis command is not allowed from script');
   }
 
   /** Selects the database for the rest of the script. */

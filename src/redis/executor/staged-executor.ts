@@ -5,15 +5,21 @@
 import { DcacheError } from '../../base/errors.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
-import { nameOf } from '../../protocol/databases.js';
+import { KeyNeeded } from '../../core/store/scripts.js';
+import { databaseOf, nameOf } from '../../protocol/databases.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
-import { CommandError } from '../definition/command.js';
+import { arg, type Command, CommandError } from '../definition/command.js';
+import { databaseNumber } from '../definition/database-number.js';
 import { checkElementSizesPaced } from '../definition/element-size.js';
 import type { Reply } from '../resp/replies.js';
+import { IN_DATABASE, type KeyspaceHandler, NEEDS_UPGRADE, SWAP_KEYS_NAME } from '../spec/database-view.js';
 import { type Handler, isPaced } from '../spec/handler.js';
 import { inDatabase, extractKeys, extractKeysPaced } from '../spec/key-arguments.js';
+import { homeKeyOf } from '../spec/unstorable-keys.js';
 import { type Chunking, chunkingOf, chunksOf, joinReplies } from './command-chunks.js';
 import { Executor } from './executor.js';
+import { LimitExceeded } from './meter.js';
+import { OverlayDatabases } from './overlay-databases.js';
 
 /** Interrupts a handler that has not written yet. It runs again once the work is done. */
 class NeedsPreparation extends Error {
@@ -25,10 +31,14 @@ class NeedsPreparation extends Error {
   }
 }
 
+const SWAP_KEYS = Buffer.from(SWAP_KEYS_NAME);
+
 export class StagedExecutor extends Executor {
   override readonly isStaged = true;
   /** The overlay's number of writes when the running handler began, or undefined if it cannot pause. */
   private writesBefore: number | undefined;
+  /** Whether a command on the whole keyspace is running, which may use any key. */
+  private isOnKeyspace = false;
 
   override prepare(work: Paced<unknown>): void {
     if (this.writesBefore === this.overlay.usage.writes) throw new NeedsPreparation(work);
@@ -36,14 +46,15 @@ export class StagedExecutor extends Executor {
   }
 
   /** Announces keys, and pauses if that lets them arrive. */
-  *prefetch(keys: readonly Uint8Array[]): Paced<void> {
+  *prefetch(keys: Iterable<Uint8Array>): Paced<void> {
     const { remote } = this.overlay;
     const { scope, declared } = this.deps;
     if (remote?.prefetch === undefined) return;
     let [isWaiting, count] = [false, 0];
     for (const key of keys) {
-      const isAllowed = isStorableKey(key) && (scope === undefined ? declared.has(key) : mayUseKey(scope, nameOf(key)));
-      if (isAllowed && remote.prefetch(key)) isWaiting = true;
+      const isAllowed = this.isOnKeyspace || (scope === undefined ? declared.has(key) : mayUseKey(scope, nameOf(key)));
+      const isStored = isStorableKey(key) && !this.overlay.isCleared(databaseOf(key));
+      if (isAllowed && isStored && remote.prefetch(key)) isWaiting = true;
       if (++count % ITEMS_PER_SLICE === 0) yield;
     }
     if (isWaiting) yield;
@@ -54,7 +65,7 @@ export class StagedExecutor extends Executor {
       const command = this.commandOf(words);
       const { handler } = command;
       if (handler === undefined) {
-        const result = this.withoutKeys(command.name, words.slice(1));
+        const result = this.withoutKeys(command, words.slice(1));
         return this.finishCommand(isPaced(result) ? yield* result : result);
       }
       const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
@@ -68,6 +79,55 @@ export class StagedExecutor extends Executor {
       return this.finishCommand(
         yield* chunking === undefined ? this.call(handler, args) : this.callInChunks(handler, args, chunking),
       );
+    } catch (error) {
+      return this.failed(error);
+    }
+  }
+
+  protected override withoutKeys(command: Command, args: readonly Buffer[]): Reply | Paced<Reply> {
+    const { scope } = this.deps;
+    const isListed = command.name === IN_DATABASE && scope === undefined;
+    const { onKeyspace } = isListed ? this.commandOf(args.slice(1)) : command;
+    if (onKeyspace === undefined) return super.withoutKeys(command, args);
+    if (isListed) return this.runOnKeyspace(onKeyspace, databaseNumber(arg(args, 0)), args.slice(2));
+    return this.runOnKeyspace(onKeyspace, scope?.database ?? 0, args);
+  }
+
+  protected override requireUsable(key: Uint8Array): void {
+    if (!this.isOnKeyspace || !isStorableKey(key)) super.requireUsable(key);
+  }
+
+  private *runOnKeyspace(handler: KeyspaceHandler, database: number, args: readonly Buffer[]): Paced<Reply> {
+    const { overlay, random } = this;
+    const { client, scope, meter } = this.deps;
+    const stored = overlay.remote?.databases;
+    // A script without keys is still at the node that was asked.
+    if (stored === undefined) throw new KeyNeeded(homeKeyOf(database, scope?.prefixes ?? []));
+    if (client === undefined) throw new LimitExceeded(NEEDS_UPGRADE);
+    this.isOnKeyspace = true;
+    try {
+      const view = new OverlayDatabases({
+        overlay,
+        stored,
+        meter,
+        random,
+        database,
+        client,
+        isScript: scope !== undefined,
+        prefetch: (keys) => this.prefetch(keys),
+        swapKeys: (keys) => this.swapKeys(keys),
+      });
+      return yield* handler(view, args);
+    } finally {
+      this.isOnKeyspace = false;
+    }
+  }
+
+  private *swapKeys(keys: readonly Buffer[]): Paced<Reply> {
+    const command = this.commandOf([SWAP_KEYS, ...keys]);
+    try {
+      this.enter(command, keys);
+      return this.finishCommand(yield* this.call(command.handler!, keys));
     } catch (error) {
       return this.failed(error);
     }

@@ -2,7 +2,7 @@
  * Encodes a program, which is sent to the node that owns its keys and runs there atomically. It is either a script, or
  * the commands of a transaction of which some depend on what they read. A program holds everything except the keys.
  */
-import { ByteReader } from '../../base/byte-reader.js';
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
@@ -22,8 +22,7 @@ export interface Program {
 }
 
 /**
- * Describes what a script may use besides its declared keys: other keys in the same hash slot that have one of these
- * prefixes, if any are given.
+ * Describes what a script may use besides its declared keys: other keys that have one of these prefixes, if any are given.
  */
 export interface ScriptScope {
   /** The client's database. */
@@ -33,8 +32,6 @@ export interface ScriptScope {
   /** The number of declared keys. Any further key sent with them only determines where the script runs. */
   readonly declared: number;
   readonly prefixes: readonly Uint8Array[];
-  /** The results for the script's KEYS calls (key-lists.ts). */
-  readonly lists?: readonly KeyList[] | undefined;
   /** Declared keys that are empty or too long to be sent as keys; `declared` does not count them. */
   readonly unstorable?: readonly UnstorableKey[] | undefined;
 }
@@ -43,12 +40,6 @@ export interface UnstorableKey {
   /** The key's 0-based position in KEYS. */
   readonly index: number;
   readonly name: Uint8Array;
-}
-
-export interface KeyList {
-  readonly database: number;
-  readonly pattern: Uint8Array;
-  readonly names: readonly Uint8Array[];
 }
 
 /** A program that is encoded only if it has to leave this node, or to run in time slices. */
@@ -80,7 +71,7 @@ export class LazyScript extends LazyProgram {
     this.decoded = decoded;
     this.readsOnly = readsOnly;
     this.bytes =
-      (scope?.lists ?? scope?.unstorable) === undefined
+      scope?.unstorable === undefined
         ? ENVELOPE_BYTES + text.length + stringsBytes(args) + (scope === undefined ? 0 : stringsBytes(scope.prefixes))
         : this.program.length;
   }
@@ -99,7 +90,7 @@ export function encodeProgram(program: Program): Uint8Array {
 function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, tag: number): Uint8Array {
   const writer = scratch;
   writer.clear();
-  const extras = (scope?.lists ? KEY_LISTS_TAG : 0) + (scope?.unstorable ? UNSTORABLE_TAG : 0);
+  const extras = scope?.unstorable ? UNSTORABLE_TAG : 0;
   writer.uint8(tag + protocol + (scope === undefined ? 0 : SCOPE_TAG + extras));
   if (scope !== undefined) {
     const { database, isCluster, declared, prefixes } = scope;
@@ -108,21 +99,12 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, t
       .varint(declared)
       .varint(prefixes.length);
     for (const prefix of prefixes) writer.lengthAndBytes(prefix);
-    if (scope.lists !== undefined) writeKeyLists(writer, scope.lists);
     if (scope.unstorable !== undefined) writer.varint(scope.unstorable.length);
     for (const { index, name } of scope.unstorable ?? []) writer.varint(index).lengthAndBytes(name);
   }
   writer.lengthAndBytes(text).varint(args.length);
   for (const arg of args) writer.lengthAndBytes(arg);
   return takeScratch();
-}
-
-function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
-  writer.varint(lists.length);
-  for (const { database, pattern, names } of lists) {
-    writer.uint8(database).lengthAndBytes(pattern).varint(names.length);
-    for (const name of names) writer.lengthAndBytes(name);
-  }
 }
 
 export interface WatchedKey extends SeenKey {
@@ -146,7 +128,7 @@ export interface CommandList<Word = Uint8Array> {
 
 /** The flags that are added to the protocol version in the first byte. */
 const UNSTORABLE_TAG = 4;
-const KEY_LISTS_TAG = 8;
+const RETIRED_TAG = 8;
 const LIST_TAG = 16;
 const PUBLISHES_TAG = 32;
 const SCOPE_TAG = 64;
@@ -307,7 +289,7 @@ function decodeEnvelope(bytes: Uint8Array, readStrings: ReadStrings): Program {
   const reader = new ByteReader(bytes);
   const tag = reader.uint8();
   const protocol = tag % UNSTORABLE_TAG === 3 ? 3 : 2;
-  const scope = (tag & SCOPE_TAG) === 0 ? undefined : readScope(reader, tag, readStrings);
+  const scope = (tag & SCOPE_TAG) === 0 ? undefined : readScope(reader, tag);
   const text = reader.lengthAndBytes();
   const args = readStrings(reader);
   reader.end();
@@ -319,7 +301,8 @@ function withStamp(seen: SeenKey, stamp: Uint8Array): WatchedKey {
   return stamp.length === 0 ? seen : { ...seen, stamp };
 }
 
-function readScope(reader: ByteReader, tag: number, readStrings: ReadStrings): ScriptScope {
+function readScope(reader: ByteReader, tag: number): ScriptScope {
+  if ((tag & RETIRED_TAG) !== 0) throw new MalformedBytes('it has lists of keys, which only release 0.11.0 sends');
   const database = reader.uint8();
   const isCluster = database === CLUSTER;
   return {
@@ -327,17 +310,12 @@ function readScope(reader: ByteReader, tag: number, readStrings: ReadStrings): S
     isCluster,
     declared: reader.varint(),
     prefixes: readList(reader, readBytes),
-    lists: (tag & KEY_LISTS_TAG) === 0 ? undefined : readList(reader, () => readKeyList(reader, readStrings)),
     unstorable: (tag & UNSTORABLE_TAG) === 0 ? undefined : readList(reader, readUnstorableKey),
   };
 }
 
 function readUnstorableKey(reader: ByteReader): UnstorableKey {
   return { index: reader.varint(), name: reader.lengthAndBytes() };
-}
-
-function readKeyList(reader: ByteReader, readStrings: ReadStrings): KeyList {
-  return { database: reader.uint8(), pattern: reader.lengthAndBytes(), names: readStrings(reader) };
 }
 
 function readList<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): Item[] {

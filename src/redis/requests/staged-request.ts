@@ -9,6 +9,8 @@ import { checkKey } from '../../protocol/request-checks.js';
 import { asStagedProgram } from '../../protocol/staged-program.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
+import { listedSlots, ownSlots, scannedSlots } from '../client/slot-owners.js';
+import { encodeClientScope, splitFlushed } from '../program/client-scope.js';
 import { type CommandList, isTooLargeResult, pendingCommands } from '../program/program.js';
 import { sendProgram } from './program-request.js';
 import { limitError, limitRefusal } from './unit-size.js';
@@ -29,6 +31,7 @@ export async function sendStaged(
   readsOnly: boolean,
 ): Promise<Uint8Array> {
   const run = async (): Promise<Uint8Array> => {
+    await client.node.service.untilCaughtUp();
     const staged = await inSlices(checkAndEncode(client, keys, program));
     return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys });
   };
@@ -37,14 +40,27 @@ export async function sendStaged(
   );
   if (isTooLargeResult(encodedReply))
     throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
-  return encodedReply;
+  const { flushed, result } = splitFlushed(encodedReply);
+  if (flushed.length > 0) await client.node.service.finishFlush(client.authContext, flushed);
+  return result;
+}
+
+function scopeOf({ node: { service, owners }, authContext, scannedAtMs }: RedisClient): Uint8Array | undefined {
+  if (!service.features.databaseLocks) return undefined;
+  const slots = owners && {
+    own: ownSlots(owners),
+    listed: listedSlots(owners),
+    scanned: scannedSlots(owners, scannedAtMs),
+  };
+  return encodeClientScope({ prefixes: authContext.user?.prefixes ?? [], slots });
 }
 
 function* checkAndEncode(
-  { authContext }: RedisClient,
+  client: RedisClient,
   keys: readonly Uint8Array[],
   program: Uint8Array | CommandList,
 ): Paced<Uint8Array> {
+  const { authContext } = client;
   const isEncoded = program instanceof Uint8Array;
   let bytes = isEncoded ? program.length : 0;
   let count = 0;
@@ -61,7 +77,7 @@ function* checkAndEncode(
     checkKey(key);
     authContext.check({ type: 'inspect', key });
   });
-  const staged = yield* asStagedProgram(keys, isEncoded ? program : yield* pendingCommands(program));
+  const staged = yield* asStagedProgram(keys, isEncoded ? program : yield* pendingCommands(program), scopeOf(client));
   if (staged.length > LIMITS.maxStagedMessageBytes) throw limitError(`has more than ${LIMITS.maxAtomicBytes} bytes`);
   return staged;
 }

@@ -11,7 +11,8 @@ import type { KeyRequest, Script } from '../../protocol/requests.js';
 import type { ScriptReply } from '../../core/store/scripts.js';
 import { type ListRun, runCommands } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
-import { Executor, type Meter } from '../executor/executor.js';
+import { Executor } from '../executor/executor.js';
+import type { Meter } from '../executor/meter.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
 import {
   type CommandList,
@@ -117,7 +118,7 @@ export class OneStepRun {
     let bytes = 0;
     for (const each of batch) {
       const { bytesLeft } = this;
-      const answer = this.run.unlessListsMissing(this.runBatched(each, allRead, keys));
+      const answer = this.runBatched(each, allRead, keys);
       bytes += answer.encodedReply.length;
       // Commands on several keys are barriers on their connection, so they keep their order when they are sent again.
       const isExpensive = each.indexes.length > 1 && bytesLeft - this.bytesLeft > MAX_BATCHED_FIELDS * FIELD_BYTES;

@@ -1,6 +1,6 @@
 /**
- * Holds the state of one run of a program that is the same on every route: its memory claim, events and
- * key lists. The routes add their limits (script-runner.ts, staged-run.ts).
+ * Holds the state of one run of a program that is the same on every route: its memory claim and
+ * events. The routes add their limits (script-runner.ts, staged-run.ts).
  */
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
@@ -16,10 +16,11 @@ import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved, mustWait } from '../../core/store/watch/reservations.js';
 import { type Command, CommandError } from '../definition/command.js';
 import type { DeclaredKeys } from '../executor/declared-keys.js';
-import type { ExecutorDeps, Meter } from '../executor/executor.js';
-import { KeyLists } from '../executor/key-lists.js';
+import type { ExecutorDeps } from '../executor/executor.js';
+import type { Meter } from '../executor/meter.js';
 import { MemoryClaim } from '../executor/memory-claim.js';
 import { ProgramLookups } from '../executor/program-lookups.js';
+import type { ClientScope } from '../program/client-scope.js';
 import { lookupsHeader, withLookups } from '../program/lookup-report.js';
 import { type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
 import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
@@ -58,13 +59,14 @@ class BatchMustSplit extends Error {}
 
 export class ProgramRun {
   readonly overlay: TransactionOverlay;
+  /** Set for a staged program that may use the whole keyspace. */
+  client: ClientScope | undefined;
   /** Undefined while there are no subscribers. */
   private readonly events: KeyEvent[] | undefined;
   private readonly engine: EngineDeps;
   private readonly claim = new MemoryClaim();
   private readonly lookups = new ProgramLookups();
   /** The key lists of the running script, set once it has called KEYS. */
-  private lists: KeyLists | undefined;
   /** The keys to which the program has pushed while clients are blocked on them. */
   private woken: Set<Uint8Array> | undefined;
   private readonly waitedMs: number;
@@ -111,6 +113,7 @@ export class ProgramRun {
       overlay: this.overlay,
       declared,
       scope: undefined,
+      client: this.client,
       isReadOnly: readsOnly,
       published: undefined,
       subscribers: undefined,
@@ -131,18 +134,12 @@ export class ProgramRun {
     published: PublishedMessage[],
   ): ExecutorDeps {
     if (scope !== undefined) this.lookups.mayReportStates = this.engine.features().reportedReads;
-    // The first script of a transaction carries the key lists of all.
-    if (scope?.lists !== undefined) this.lists ??= new KeyLists(scope, this.overlay);
     return {
       table: this.engine.table,
       overlay: this.overlay,
       declared,
-      scope: scope && {
-        database: scope.database,
-        isCluster: scope.isCluster,
-        prefixes: scope.prefixes,
-        lists: () => (this.lists ??= new KeyLists(scope, this.overlay)),
-      },
+      scope: scope && { database: scope.database, isCluster: scope.isCluster, prefixes: scope.prefixes },
+      client: this.client,
       isReadOnly: readsOnly || flags?.includes('no-writes') === true,
       published: mayPublish === true ? published : undefined,
       subscribers: this.engine.subscribers,
@@ -152,13 +149,6 @@ export class ProgramRun {
       onKeyUsed: (command, key) => this.checkReservation(command, key, false),
       meter,
     };
-  }
-
-  /** Discards the result of a script that used key lists which were not available. */
-  unlessListsMissing(answer: ScriptReply): ScriptReply {
-    const encodedReply = this.lists?.encodedReply;
-    this.lists = undefined;
-    return encodedReply === undefined ? answer : { encodedReply, isStopped: true };
   }
 
   /** Returns the report of the lookups so far, for a result that `finishReply` would take too long to copy. */
@@ -171,7 +161,7 @@ export class ProgramRun {
    * @param hasHeader Whether the result begins with `lookupsHeader`.
    */
   finishReply(answer: ScriptReply, hasHeader = false): ScriptReply {
-    const { encodedReply: result, isStopped } = this.unlessListsMissing(answer);
+    const { encodedReply: result, isStopped } = answer;
     const { events, woken } = this;
     const needsHeader = !hasHeader && !isStopped;
     const counted = needsHeader ? withLookups(result, this.lookups) : result;

@@ -1,7 +1,7 @@
 /** Enforces the limits of one run of a staged program, and measures the work between its pauses. */
 import { LIMITS } from '../../base/limits.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
-import type { Meter } from '../executor/executor.js';
+import { LimitExceeded, type Meter } from '../executor/meter.js';
 import { MemoryGuard, type MemoryProbe, PROCESS_MEMORY } from './memory-guard.js';
 import { workSteps } from './redis-library.js';
 
@@ -31,9 +31,6 @@ const REQUEST_STEPS = 40;
 /** The objects with which the overlay holds a key, and a written field. */
 const KEY_BYTES = 1_000;
 const FIELD_BYTES = 300;
-
-/** Stops a staged program without any effect. A script cannot catch this. */
-export class LimitExceeded extends Error {}
 
 export class StagedBudget implements Meter {
   readonly refusesLarge = false;

@@ -3,6 +3,7 @@
  * (docs/internals/staged-batches.md). The caller locks the keys, and may run the program several times.
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
+import { concatBytes } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
@@ -13,8 +14,10 @@ import type { ScriptReply, ScriptKind, StagedResult } from '../../core/store/scr
 import { inBucketOrder } from '../../core/store/staged/bucket-order.js';
 import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
+import { LimitExceeded } from '../executor/meter.js';
 import { StagedExecutor } from '../executor/staged-executor.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
+import { flushedHeader, splitClientScope } from '../program/client-scope.js';
 import {
   decodeProgramPaced,
   type EncodedList,
@@ -35,7 +38,7 @@ import { textsOf } from './lua-values.js';
 import { type Access, type EngineDeps, keyText, ProgramRun, abortedResult, withUnstorable } from './program-run.js';
 import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
-import { LimitExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
+import { StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
 
 /** Limits what a script does where it cannot pause, as in a metamethod. */
 const SLICE_LIMITS: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
@@ -117,11 +120,13 @@ export class StagedRunner {
   private *resultOf(attempt: Attempt): Paced<StagedResult> {
     const { run } = attempt;
     const access: Access = { declared: this.declared, readsOnly: this.script.readsOnly };
-    const decoded = (this.decoded ??= yield* decodeProgramPaced(this.script.program));
+    const { scope, program } = splitClientScope(this.script.program);
+    run.client = scope;
+    const decoded = (this.decoded ??= yield* decodeProgramPaced(program));
     const output = yield* 'text' in decoded
       ? this.runScript(attempt, decoded, access)
       : this.runList(attempt, decoded, access);
-    const encodedReply = yield* output.join(run.lookupsHeader());
+    const encodedReply = yield* output.join(concatBytes([run.lookupsHeader(), flushedHeader(run.overlay.cleared)]));
     const answer = run.finishReply({ encodedReply, isStopped: false }, true);
     if (answer.isStopped) return withoutEffects(answer);
     const { overlay } = run;
@@ -129,7 +134,7 @@ export class StagedRunner {
       yield* overlay.changesPaced(),
       new SipKeyHash(seedOfCluster(this.engine.clusterId())),
     );
-    return { ...answer, writes, growth: { [Symbol.iterator]: () => overlay.growth() } };
+    return { ...answer, writes, cleared: overlay.cleared, growth: { [Symbol.iterator]: () => overlay.growth() } };
   }
 
   private *runList(attempt: Attempt, list: EncodedList, access: Access): Paced<PacedOutput> {
@@ -244,5 +249,5 @@ function abortResult(run: ProgramRun, error: unknown): ScriptReply {
 }
 
 function withoutEffects({ encodedReply }: ScriptReply): StagedResult {
-  return { encodedReply, isStopped: true, writes: [], growth: [] };
+  return { encodedReply, isStopped: true, writes: [], cleared: [], growth: [] };
 }

@@ -3,7 +3,8 @@ import type { ScriptKind } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { COMMANDS } from '../commands/command-table.js';
 import { TYPE_PROBE } from '../commands/keys/key-commands.js';
-import { SWAP_KEYS } from '../commands/keys/swap-databases.js';
+import { COUNT_ALL, IN_DATABASE_COMMAND } from '../commands/keys/keyspace-commands.js';
+import { SWAP_KEYS } from '../commands/keys/swap-keys.js';
 import { NO_TOUCH } from '../exec/untouched-read.js';
 import { ScriptTexts } from '../program/script-texts.js';
 import { PlainScripts } from '../scripts/plain-scripts.js';
@@ -13,7 +14,9 @@ import { ScriptRunner } from '../scripts/script-runner.js';
 /** The commands of clients, and those that only nodes send to each other. */
 const ALL_COMMANDS = new Map([
   ...COMMANDS,
-  ...[NO_TOUCH, SWAP_KEYS, TYPE_PROBE].map((command) => [command.name, command] as const),
+  ...[NO_TOUCH, COUNT_ALL, IN_DATABASE_COMMAND, SWAP_KEYS, TYPE_PROBE].map(
+    (command) => [command.name, command] as const,
+  ),
 ]);
 
 export class NodeScripts {

@@ -3,6 +3,7 @@
  * node that owns its keys.
  */
 import type { DataType } from '../../protocol/data-types.js';
+import type { KeyspaceHandler } from './database-view.js';
 import type { Handler } from './handler.js';
 
 /** The Redis version that dcache reports. Clients use it to decide which commands they may send. */
@@ -68,6 +69,8 @@ export interface CommandSpec {
   readonly isBarrier?: true;
   /** The function of a command on individual keys. */
   readonly handler?: Handler;
+  /** The function of a command on the whole keyspace, which runs in a staged batch. */
+  readonly onKeyspace?: KeyspaceHandler;
   /**
    * Marks a handler whose requests follow from its arguments alone. As a lone command it needs no overlay: its requests
    * go straight to the store (direct-command.ts). Its events are those that the store derives from them.

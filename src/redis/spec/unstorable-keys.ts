@@ -4,6 +4,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import { keyIn } from '../../protocol/databases.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import type { KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -39,4 +40,10 @@ export function routingKeys(keys: readonly Uint8Array[]): readonly Uint8Array[] 
  */
 export function mayCreateKeys({ name, flags }: CommandSpec): boolean {
   return flags.includes('denyoom') || MOVING_COMMANDS.has(name);
+}
+
+/** Returns the key that routes a program on a whole database, if it names none. The user may use that key. */
+export function homeKeyOf(database: number, prefixes: readonly Uint8Array[]): Uint8Array {
+  const [prefix] = prefixes;
+  return keyIn(database, prefix !== undefined && prefix.length > 0 ? prefix : ANY_KEY);
 }

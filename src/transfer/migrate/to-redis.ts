@@ -8,7 +8,7 @@ import { crc64 } from '../../redis/rdb/crc64.js';
 import type { BackLengths } from '../../redis/rdb/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../redis/rdb/write-rdb.js';
 import { needsActiveTimes } from '../../redis/rdb/write-streams.js';
-import { tempKeyInSlot } from '../../redis/requests/temporary-key.js';
+import { tempKeyInSlot } from './temporary-key.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import type { Primaries } from '../redis-source/primaries.js';
 

@@ -10,7 +10,7 @@ import { isStaged } from '../../../src/protocol/programs.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { requestBytes } from '../../../src/protocol/request-sizes.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
-import { tempKeyInSlot } from '../../../src/redis/requests/temporary-key.js';
+import { tempKeyInSlot } from '../../../src/transfer/migrate/temporary-key.js';
 import { STAGED_LIMITS } from '../../../src/redis/scripts/staged-budget.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';

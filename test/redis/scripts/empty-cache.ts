@@ -24,6 +24,7 @@ import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { applyBatch } from '../../support/apply-batch.js';
 import { newestStore } from '../../support/newest-formats.js';
 import { seededRandom } from '../../support/seeds.js';
+import { databasesOf } from '../../support/store-databases.js';
 
 export interface Call {
   readonly keys?: readonly string[];
@@ -118,11 +119,14 @@ export class EmptyCache {
     const { store, nowMs } = this;
     const { keys, program } = finished(splitStagedProgram(bytes));
     const staged = this.engine.openStaged({ program, readsOnly }, keys);
-    const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS);
+    const slices = staged.run((part) => store.read(part, nowMs), nowMs, {
+      ...LOCAL_KEYS,
+      databases: databasesOf(store, nowMs),
+    });
     let slice = slices.next();
     for (; slice.done !== true; slice = slices.next()) this.pauses++;
     staged.release();
-    if (slice.value.writes.length > 0) applyBatch(store, slice.value, nowMs);
+    if (slice.value.writes.length + slice.value.cleared.length > 0) applyBatch(store, slice.value, nowMs);
     return slice.value;
   }
 

@@ -7,6 +7,7 @@ import {
   decodeReplies,
   encodeCommands,
   TOO_LARGE_FOR_STEP,
+  isTooLargeResult,
 } from '../../../src/redis/program/program.js';
 import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
@@ -171,7 +172,11 @@ test('without a scope, a script may use only its declared keys', () => {
     /^-ERR the script uses the undeclared key 'other'/,
   );
   expect(cache.run("return redis.pcall('DEL', KEYS[1], 'other').err", ONE)).toContain('undeclared key');
-  expect(cache.run("return redis.call('DBSIZE')", ONE)).toMatch(/^-ERR DBSIZE operates on all keys/);
+});
+
+test('a command on all keys needs a staged batch, which a script cannot prevent', () => {
+  const reply = new EmptyCache().run("pcall(redis.pcall, 'DBSIZE') return 1", { ...ONE, scope: {} });
+  expect(isTooLargeResult(Buffer.from(reply, 'latin1'))).toBe(true);
 });
 
 test.each([

@@ -29,6 +29,7 @@ import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
 import { RESHAPE_MUTATIONS } from './reshape-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
+import { KEYSPACE_MUTATIONS } from './keyspace-mutations.mjs';
 import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
 import { WATCH_MUTATIONS } from './watch-mutations.mjs';
@@ -609,6 +610,7 @@ export const ECC_MUTATIONS = [
   ...RANGE_MUTATIONS,
   ...EXACTLY_ONCE_MUTATIONS,
   ...STAGED_MUTATIONS,
+  ...KEYSPACE_MUTATIONS,
   ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,

@@ -30,6 +30,13 @@ const lateWrites = (early) => ({
 export const MUTATIONS = [
   ...VOID_WRITE_MUTATIONS,
   {
+    name: 'reads-pass-a-flush',
+    breaks: 'I191 b: a database stays locked until it has been cleared',
+    file: 'src/core/store/staged/logged-batches.ts',
+    find: 'if (isExempt?.(batch) !== true && batch.flushes(key)) return true;',
+    put: 'if (isExempt?.(batch) !== true && batch.flushes(key)) return false;',
+  },
+  {
     name: 'own-vote-and-ack-before-flush',
     scenario: 'each of two nodes with unequal speeds leads without the third',
     breaks: "a node's own vote and acknowledgement count only when they are durable",

@@ -166,7 +166,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I80 a: a batch evicts none of its keys',
     scenario: 'a batch copies the keys that would be evicted next in ecc mode',
     file: 'src/actors/ecc/partition/slow-path.ts',
-    find: 'this.locks.blocks(key, false) ||',
+    find: 'this.locks.table.holderOf(key) !== undefined ||',
     put: '',
   },
   {

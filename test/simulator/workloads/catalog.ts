@@ -37,6 +37,7 @@ import { TRANSACTIONS } from './transactions.workload.js';
 import { TTLS } from './ttls.workload.js';
 import { USERS } from './users.workload.js';
 import { WATCHED_COUNTERS } from './watched-counters.workload.js';
+import { WHOLE_KEYSPACE } from './whole-keyspace.workload.js';
 import type { Workload } from './workload.js';
 
 export const WORKLOADS: readonly Workload[] = [
@@ -76,6 +77,7 @@ export const WORKLOADS: readonly Workload[] = [
   TRANSACTIONS,
   TTLS,
   USERS,
+  WHOLE_KEYSPACE,
   WATCHED_COUNTERS,
 ];
 

@@ -14,8 +14,7 @@ import type { PartitionLocks } from '../transactions/partition-locks.js';
 import { type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 
 /**
- * The keys that a chunked flush removes per entry. Chunks are used if other members do not support the flush entry, or
- * if other databases have keys that must stay.
+ * The keys that a chunked flush removes per entry. Chunks are used if other databases have keys that must stay.
  */
 const FLUSH_KEYS = 256;
 /** The cleaning budget for each chunk of a flush. */
@@ -61,7 +60,7 @@ export class PartitionFlush {
     if (this.locks.maybeDefer(pending, pending.request)) return;
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     const fromTag = pending.request.type === 'flush' ? pending.request.fromTag : undefined;
-    if (fromTag !== undefined || isPartialFlush(primary, pending))
+    if (fromTag !== undefined || isPartialFlush(primary, databaseIn(pending)))
       return this.flushFrom(pending, fromTag ?? FIRST_TAG, 0, 0);
     decisions.misses.invalidateDatabase(databaseIn(pending));
     const { removed, index } = primary.removeAllKeys(pending.writeId);
@@ -131,7 +130,6 @@ function databaseIn({ request }: PendingRequest): number {
 }
 
 /** Returns whether a flush leaves some keys in place. */
-function isPartialFlush({ store }: PrimaryPartition, pending: PendingRequest): boolean {
-  const database = databaseIn(pending);
+export function isPartialFlush({ store }: PrimaryPartition, database: number): boolean {
   return database !== ALL_DATABASES && (database > 0 || store.values.otherDbKeys.length > 0);
 }

@@ -24,7 +24,7 @@ import { RequestTurns } from '../../data/request-turns.js';
 import { ReservationWaits } from '../../data/reservation-waits.js';
 import { BatchReads } from '../transactions/batch-reads.js';
 import { Coordinator } from '../transactions/coordinator.js';
-import { messageTypeOf } from '../transactions/messages.js';
+import { messageTypeOf, stagesFlush } from '../transactions/messages.js';
 import { Participant } from '../transactions/participant.js';
 import { PartitionLocks } from '../transactions/partition-locks.js';
 import { Resolver } from '../transactions/resolver.js';
@@ -96,7 +96,10 @@ export class SlowPath {
     });
     this.maintenance = new PartitionMaintenance({
       ...deps,
-      isLocked: (key) => locks.blocks(key, false) && locks.table.blockerOf(key, false)?.batch?.isApplying !== true,
+      isLocked(key) {
+        const holder = locks.table.holderOf(key);
+        return holder !== undefined && holder.batch?.isApplying !== true;
+      },
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining || deps.isImporting === true,
       change: (work) => service.change(work),
@@ -368,7 +371,7 @@ export class SlowPath {
 
   /** Eviction skips locked keys, and those that a waiting write needs (I80 a). */
   readonly isKeyProtected = (key: Uint8Array): boolean =>
-    this.locks.blocks(key, false) ||
+    this.locks.table.holderOf(key) !== undefined ||
     (this.neededKeys.size > 0 && this.neededKeys.get(toLatin1(key))?.settled === false);
 
   isMemoryExpected(bytes: number, sinceMs: number): boolean {
@@ -416,6 +419,7 @@ function timeoutStartMsOf({ deadlineMs, timeoutMs }: PendingRequest): number {
 /** Removals make room, and the last steps of a transaction cannot be refused. */
 function needsDiskRoom(request: KvRequest): boolean {
   const type = messageTypeOf(request) ?? request.type;
+  if (type === 'stage') return !stagesFlush(request);
   return !['delete', 'flush', 'decide', 'commit', 'abort', 'query'].includes(type) && mayChange(request);
 }
 

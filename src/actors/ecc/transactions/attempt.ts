@@ -22,7 +22,15 @@ import { readSnapshot } from '../../locked-keys/key-snapshots.js';
 import { Conflict } from '../../staged/key-source.js';
 import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
 import type { DerivedKeys } from './derived-keys.js';
-import { type LockMode, type Message, NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
+import {
+  type LockMode,
+  type Message,
+  type MessageOf,
+  NO_TOKEN,
+  requestWith,
+  type Response,
+  type Token,
+} from './messages.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
 /** Beyond this, a program gives up and is staged, because each of its runs blocks the node. */
@@ -65,6 +73,8 @@ export interface Part {
   readonly writes: KeyRequest[];
   readonly events: KeyEvent[];
   mayUseReserve: boolean;
+  /** The databases that a staged batch flushes there. */
+  cleared?: number[];
   completions?: Completion[];
 }
 
@@ -234,13 +244,17 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   /** Sends a lock message, and returns the answers to its reads. */
-  protected async requestLocks(part: Part, reads: readonly KeyRequest[], horizonMs?: number): Promise<ByteReader> {
+  protected async requestLocks(
+    part: Part,
+    reads: readonly KeyRequest[],
+    staged?: Pick<MessageOf<'lock'>, 'horizonMs' | 'whole'>,
+  ): Promise<ByteReader> {
     const { id, mode, ageMs, homeKey, isBlind, wallMs } = this.deps;
     const sentAtMs = wallMs();
     part.isOpen = true;
     const known = part.token === NO_TOKEN ? { epoch: 0, serial: this.numberOf(part.key) } : part.token;
     const message = { type: 'lock', id, token: known, mode, ageMs, homeKey, isBlind } as const;
-    const { token, body } = await this.ask(part, horizonMs === undefined ? message : { ...message, horizonMs }, reads);
+    const { token, body } = await this.ask(part, staged === undefined ? message : { ...message, ...staged }, reads);
     const ownerMs = body.varint();
     const skewMs = ownerMs - Math.min(Math.max(ownerMs, sentAtMs), wallMs());
     if (part.token === NO_TOKEN && Math.abs(skewMs) > CLOCK_TOLERANCE_MS) part.skewMs = skewMs;
@@ -300,8 +314,8 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 }
 
-export function isWritten({ writes, events }: Part): boolean {
-  return writes.length + events.length > 0;
+export function isWritten({ writes, events, cleared }: Part): boolean {
+  return writes.length + events.length > 0 || cleared !== undefined;
 }
 
 export function needsIntent(part: Part): boolean {

@@ -10,7 +10,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { BATCH_NOTE_TAG, type Note, type Notes } from '../../../core/replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../protocol/databases.js';
+import { databaseOf, type DatabaseSet, setOfDatabase } from '../../../protocol/databases.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { decodePiece } from '../../../core/store/staged/pieces.js';
 import { StagedBatch } from '../../../core/store/staged/staged-batch.js';
@@ -32,7 +32,11 @@ export class BatchLockset {
   largeReply: Uint8Array | undefined;
   /** The keys are kept here and not in the lock table, so that a million are released at no cost. */
   private readonly names = new LargeMap<true>();
-  private readonly databases = new Set<number>();
+  private usedDatabases: DatabaseSet = 0;
+  /** The databases that it locks whole. Other classes only read it. */
+  lockedDatabases: DatabaseSet = 0;
+  /** Whether it has staged the flush of a database. */
+  flushes = false;
 
   constructor(readTimeMs: number) {
     this.readTimeMs = readTimeMs;
@@ -40,7 +44,12 @@ export class BatchLockset {
 
   add(key: Uint8Array): void {
     this.names.set(toLatin1(key), true);
-    this.databases.add(databaseOf(key));
+    this.usedDatabases |= setOfDatabase(databaseOf(key));
+  }
+
+  addDatabases(databases: DatabaseSet): void {
+    this.usedDatabases |= databases;
+    this.lockedDatabases |= databases;
   }
 
   /** @param name The key in Latin-1. */
@@ -48,15 +57,17 @@ export class BatchLockset {
     return this.isRestoring || this.names.has(name);
   }
 
-  locksIn(database: number): boolean {
-    return this.isRestoring || database === ALL_DATABASES || this.databases.has(database);
+  locksIn(databases: DatabaseSet): boolean {
+    return this.isRestoring || (this.usedDatabases & databases) !== 0;
   }
 
   /** Adds the keys of inherited pieces. */
   *restoreLocks(): Paced<void> {
     let count = 0;
     for (const bytes of this.staged.pieces.values()) {
-      for (const key of decodePiece(bytes).keys) {
+      const { keys, clears } = decodePiece(bytes);
+      if (clears !== undefined) this.addDatabases(setOfDatabase(clears));
+      for (const key of keys) {
         this.add(key);
         if (++count % (4 * ITEMS_PER_SLICE) === 0) yield;
       }

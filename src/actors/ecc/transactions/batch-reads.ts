@@ -5,6 +5,7 @@
  *   value    := 0(1 byte, too large) | version(varint) size(varint) first part(length, bytes)
  */
 import { assert } from '../../../base/assert.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
@@ -22,7 +23,7 @@ import {
 } from '../../locked-keys/key-snapshots.js';
 import { BatchLockset } from './batch-lockset.js';
 import type { Lockset } from './lock-table.js';
-import { beginResponse, type MessageOf } from './messages.js';
+import { beginResponse, type MessageOf, type WholeLock } from './messages.js';
 import { type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } from './participation.js';
 import { onBatchProgress } from './resolver.js';
 
@@ -80,7 +81,8 @@ export class BatchReads {
     nowMs: number,
   ): void {
     const { partition, service, steps, locks } = this.deps;
-    const { primary, decisions, transactions } = partition;
+    const { decisions } = partition;
+    if (message.whole !== undefined) return this.onLockDatabases(pending, message, message.whole, held, nowMs);
     const reads = request.requests;
     const [first] = reads;
     assert(first !== undefined, 'a message names a key');
@@ -93,8 +95,7 @@ export class BatchReads {
     const { batch } = lockset;
     if (batch === undefined) return refuse(pending);
     onBatchProgress(lockset, partition.scheduler.nowMs());
-    const response = beginResponse('yes', { epoch: transactions.epoch, serial: lockset.serial });
-    response.varint(nowMs - primary.store.clockOffsetMs);
+    const response = this.beginGrant(lockset, nowMs);
     const terms = { nowMs, maxBytes: PREFETCH_BYTES[lockset.mode], horizonMs: message.horizonMs ?? 0 };
     let items = 0;
     if (isDivisible) response.varint(0);
@@ -120,6 +121,28 @@ export class BatchReads {
     }
     // The vote covers the lease and the commit of what was read.
     respondAfter(service, pending, response, 0, true);
+  }
+
+  private onLockDatabases(
+    pending: PendingRequest,
+    message: MessageOf<'lock'>,
+    whole: WholeLock,
+    held: Lockset | undefined,
+    nowMs: number,
+  ): void {
+    const { partition, service, steps, locks } = this.deps;
+    if (service.isDraining) return steps.parkForRetry(pending);
+    // Only a probe may open the lockset. A lock that has been taken away must not be granted afresh.
+    const lockset = held ?? (whole.isProbe ? locks.table.open(message, new BatchLockset(nowMs)) : undefined);
+    if (lockset?.batch === undefined) return refuse(pending);
+    onBatchProgress(lockset, partition.scheduler.nowMs());
+    if (locks.tryLockDatabases(pending, lockset, whole))
+      respondAfter(service, pending, this.beginGrant(lockset, nowMs), 0, true);
+  }
+
+  private beginGrant({ serial }: Lockset, nowMs: number): ByteWriter {
+    const { transactions, primary } = this.deps.partition;
+    return beginResponse('yes', { epoch: transactions.epoch, serial }).varint(nowMs - primary.store.clockOffsetMs);
   }
 
   onReadRemainder(pending: PendingRequest, { largeReply }: BatchLockset, offset: number): void {

@@ -4,9 +4,13 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { LARGE_COMMAND } from '../../../base/scheduling/slices.js';
 import { lengthOf } from '../../../core/store/collections/hash-answers.js';
+import { removeKeys } from '../../../core/store/remove-keys.js';
+import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
+import { ALL_DATABASES } from '../../../protocol/databases.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { type RequestOf, ALWAYS, type KeyRequest, type KeyWrite } from '../../../protocol/requests.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
@@ -14,14 +18,16 @@ import { decodePiece, type PlannedPiece } from '../../../core/store/staged/piece
 import { type BatchStep, executeStaged, joinEdits } from '../../../core/store/staged/staged-batch.js';
 import { canSuspend, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
+import { quarantineError } from '../../../service/containment/containment.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import { isPartialFlush } from '../partition/partition-flush.js';
 import type { RecordHold } from '../../recovery/ports.js';
 import { type BatchLockset, batchNoteName, intentOfBatch } from './batch-lockset.js';
 import { decompressPiece, RECORDS_FACTOR, usesNodeReserve } from './batch-memory.js';
 import { MAX_DECODED_RECORDS } from './batch-reads.js';
 import type { Lockset } from './lock-table.js';
 import { beginResponse } from './messages.js';
-import { asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './participation.js';
+import { agreeOnceDurable, asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './participation.js';
 import type { Intent } from './records.js';
 import { onBatchProgress } from './resolver.js';
 
@@ -41,6 +47,8 @@ interface ApplyState {
   step?: BatchStep | undefined;
   /** The fragments of the step's large string, and how many of its parts they hold. */
   upload?: { readonly run: FragmentRun; parts: number } | undefined;
+  /** Where the flush that precedes the step continues. */
+  flushedTo?: number | 'end' | undefined;
   /** The indexes of its latest entries. */
   readonly indexes: number[];
   /** The most writes in the next entry, and the records that have been decoded for it. */
@@ -80,7 +88,16 @@ export class BatchWrites {
     const { partition, service, steps } = this.deps;
     const { primary, holds } = partition;
     if (!batch.staged.accepts(planned.number)) return refuse(pending);
-    const { kind, isCompressed, keys, suspended, data, reservedBytes: growthBytes } = decodePiece(planned.bytes);
+    const {
+      kind,
+      isCompressed,
+      keys,
+      suspended,
+      data,
+      reservedBytes: growthBytes,
+      clears,
+    } = decodePiece(planned.bytes);
+    if (clears !== undefined && partition.isPaused('flush')) return pending.failed(quarantineError('flushing'));
     const write = asWrite(key, { ...NO_EFFECTS, writes: suspended.map(suspendTtl) });
     if (!steps.hasRecords(pending, write)) return;
     if (!suspended.every((each) => canSuspend(primary.store, each, nowMs))) return refuse(pending);
@@ -109,7 +126,10 @@ export class BatchWrites {
     // The client is answered before the steps are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const each of keys) service.keyEvents.onChanged(each);
     holds?.invalidationsOf([key, ...keys].map((each) => ({ key: each })));
-    respondAfter(service, pending, beginResponse('yes'), index, true);
+    batch.flushes ||= clears !== undefined;
+    if (clears === 0 || clears === ALL_DATABASES) holds?.recallAll();
+    if (batch.flushes && planned.isLast) agreeOnceDurable(this.deps, pending, index);
+    else respondAfter(service, pending, beginResponse('yes'), index, true);
   }
 
   /** Applies the batch in the background if its outcome is known, and then ends its lockset. */
@@ -147,6 +167,8 @@ export class BatchWrites {
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
       return this.scheduleApply(applying, POLL_MS);
     if (this.waitsForCompression(batch)) return this.scheduleApply(applying, POLL_MS);
+    const cleared = applying.step === undefined && applying.flushedTo !== 'end' ? batch.staged.nextCleared : undefined;
+    if (cleared !== undefined) return this.flush(applying, cleared);
     const step = (applying.step ??= batch.staged.nextStep(decompressPiece));
     const nowMs = clock.timeMs();
     const part = step.value[applying.upload?.parts ?? 0];
@@ -165,6 +187,34 @@ export class BatchWrites {
       if (!this.waitsForMemory(applying, costBytes)) this.apply(applying, step, writes, count, nowMs);
       return;
     }
+  }
+
+  /** Logs the next entry of a flush. Its position is not recorded, because the next primary may repeat it (I191 c). */
+  private flush(applying: ApplyState, database: number): void {
+    const { partition, service, locks } = this.deps;
+    const { primary, decisions } = partition;
+    const { flushedTo, lockset } = applying;
+    decisions.misses.invalidateDatabase(database);
+    if (flushedTo === undefined && !isPartialFlush(primary, database)) {
+      const isOnlyBatch = [...locks.table.locksets.values()].every(
+        (each) => each === lockset || !each.batch || !each.intent,
+      );
+      this.onLogged(applying, primary.removeAllKeys(undefined, isOnlyBatch).index);
+      service.keyEvents.onAllChanged();
+      partition.onChanged();
+      applying.flushedTo = 'end';
+      return this.scheduleApply(applying);
+    }
+    const fromTag = typeof flushedTo === 'number' ? flushedTo : FIRST_TAG;
+    const { store } = primary;
+    // Its clients wait, so cleaning comes afterwards, when it also has less to move.
+    const walk = store.values.databaseTags.walk(store.partition.index, database);
+    const { result, index } = service.change(() => removeKeys(store, fromTag, LIMITS.maxFlushStepKeys, database, walk));
+    applying.flushedTo = result.nextTag ?? 'end';
+    if (result.nextTag !== fromTag) this.onLogged(applying, index);
+    if (result.missing.length === 0) return this.scheduleApply(applying);
+    // A read ahead that fails is repeated with only the records that are required.
+    this.decode(applying, applying.maxWrites === 1 ? result.missing.slice(0, result.required) : result.missing);
   }
 
   /** Executes `count` writes of the step, and records the position in the same entry. */
@@ -187,7 +237,7 @@ export class BatchWrites {
         staged.onApplied(step);
         service.keyEvents.onEvents(step.events);
         batch.appliedWrites = 0;
-        applying.step = applying.upload = undefined;
+        applying.step = applying.upload = applying.flushedTo = undefined;
       }
       primary.setNote(batchNoteName(lockset.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
     };

@@ -4,6 +4,7 @@
  * that is not prepared, and otherwise waits.
  */
 import { toLatin1 } from '../../../base/bytes.js';
+import { type DatabaseSet, hasDatabaseOf } from '../../../protocol/databases.js';
 import type { SeenKey } from '../../../protocol/requests.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { BatchLockset } from './batch-lockset.js';
@@ -95,8 +96,25 @@ export class LockTable {
 
   /** Returns the lockset that excludes an access to the key. */
   blockerOf(key: Uint8Array, onlyReads: boolean): Lockset | undefined {
-    const holder = this.isEmpty ? undefined : this.holderOf(toLatin1(key));
+    if (this.isEmpty) return undefined;
+    const holder =
+      this.holderOf(key) ?? this.batches.find(({ batch }) => hasDatabaseOf(batch?.lockedDatabases ?? 0, key));
     return onlyReads && holder?.mode === 'read' ? undefined : holder;
+  }
+
+  /** Returns the lockset that names the key. A lock on its database does not prevent eviction (I190 d). */
+  holderOf(key: Uint8Array): Lockset | undefined {
+    if (this.isEmpty) return undefined;
+    const name = toLatin1(key);
+    return this.holders.get(name) ?? this.batches.find(({ batch }) => batch?.locks(name));
+  }
+
+  /** Returns the locksets that have a key of these databases, or one of them whole. */
+  locksetsIn(databases: DatabaseSet): readonly Lockset[] {
+    return [...this.locksets.values()].filter(
+      ({ keys, batch }) =>
+        batch?.locksIn(databases) ?? [...keys.values()].some(({ key }) => hasDatabaseOf(databases, key)),
+    );
   }
 
   /** Ends a lockset. Its waiters resume with the next `wake`. */
@@ -129,9 +147,5 @@ export class LockTable {
       if (next < waiters.length) this.released = waiters.slice(next).concat(this.released);
       this.isWaking = false;
     }
-  }
-
-  private holderOf(name: string): Lockset | undefined {
-    return this.holders.get(name) ?? this.batches.find(({ batch }) => batch?.locks(name));
   }
 }

@@ -7,9 +7,15 @@ import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { PartitionName } from '../../../core/cluster/map/cluster-map.js';
 import { type Effects, readEffects, readOneOf, writeEffects } from '../../../core/store/log/effects.js';
+import type { DatabaseSet } from '../../../protocol/databases.js';
 import type { KeyRequest, KvRequest } from '../../../protocol/requests.js';
 import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '../../../protocol/programs.js';
-import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
+import {
+  decodePiece,
+  type PlannedPiece,
+  readPlannedPiece,
+  writePlannedPiece,
+} from '../../../core/store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
 export type LockMode = 'mark' | 'read' | 'write';
@@ -22,6 +28,12 @@ export interface Token {
 }
 
 export const NO_TOKEN: Token = { epoch: 0, serial: 0 };
+
+export interface WholeLock {
+  readonly databases: DatabaseSet;
+  /** Whether it takes no lock yet, and only waits for what may take long (I190 c). */
+  readonly isProbe: boolean;
+}
 
 export type Message = { readonly id: string; readonly token: Token } &
   /**
@@ -38,6 +50,8 @@ export type Message = { readonly id: string; readonly token: Token } &
         readonly isBlind?: boolean;
         /** It is set only for a staged batch. See `copyHorizonMs`. */
         readonly horizonMs?: number;
+        /** Set if a staged batch locks whole databases instead of the keys. */
+        readonly whole?: WholeLock;
       }
     /** Asks for the vote of a partition that is only read, which then releases its locks. */
     | { readonly type: 'validate' }
@@ -116,6 +130,12 @@ export function messageTypeOf(request: KvRequest): Message['type'] | undefined {
   return isMessage(request) && isScripted(request) ? TYPES[request.script.program[1] ?? 0] : undefined;
 }
 
+/** Returns whether the request stages the flush of a database. */
+export function stagesFlush(request: KvRequest): boolean {
+  const message = isScripted(request) && isMessage(request) ? decodeMessage(request.script.program) : undefined;
+  return message?.type === 'stage' && decodePiece(message.piece.bytes).clears !== undefined;
+}
+
 /** Returns the partition to which a batch of a migration goes, or undefined for any other request. */
 export function importTargetOf(request: KvRequest): PartitionName | undefined {
   if (!isScripted(request) || messageTypeOf(request) !== 'import') return undefined;
@@ -136,6 +156,8 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
       .varint(message.ageMs)
       .lengthAndBytes(message.homeKey);
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
+  if (type === 'lock' && message.whole !== undefined)
+    writer.varint(message.whole.databases).uint8(Number(message.whole.isProbe));
   if ('keys' in message) writeByteStrings(writer, message.keys);
   if (type === 'rest') writer.varint(message.offset);
   if (type === 'stage') writePlannedPiece(writer, message.piece);
@@ -173,6 +195,7 @@ export function decodeMessage(program: Uint8Array): Message {
       ageMs: reader.varint(),
       homeKey: reader.lengthAndBytes(),
       ...(reader.remaining > 0 && { horizonMs: reader.varint() }),
+      ...(reader.remaining > 0 && { whole: { databases: reader.varint(), isProbe: reader.uint8() === 1 } }),
     };
   }
   if (type === 'rest') return { type, id, token, offset: reader.varint() };

@@ -24,6 +24,7 @@ import { BatchWrites } from './batch-writes.js';
 import type { Lockset, LockedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Message, type MessageOf } from './messages.js';
 import {
+  agreeOnceDurable,
   asWrite,
   NO_NOTE,
   type ParticipantDeps,
@@ -286,7 +287,8 @@ export class Participant {
     if (bytes !== undefined) resolver.onRecord(id, participants, index);
     // The home of a staged batch applies its pieces like any participant.
     if (lockset.batch === undefined || lockset.intent === undefined) locks.table.release(lockset);
-    this.respond(pending, beginResponse('yes'), index, true);
+    if (lockset.batch?.flushes === true) agreeOnceDurable(this.deps, pending, index);
+    else this.respond(pending, beginResponse('yes'), index, true);
   }
 
   private onOutcome(

@@ -50,3 +50,20 @@ export function respondAfter(
   if (hasCommand && index > 0) pending.enter('applying');
   service.respond(pending, { type: 'transaction', replies: [], encodedReply: response.written() }, index, hasCommand);
 }
+
+/** Votes for a batch that flushes, once its entry is durable. Flushed keys must not reappear after a power failure (I32 e). */
+export function agreeOnceDurable(
+  { partition, service }: Pick<ParticipantDeps, 'partition' | 'service'>,
+  pending: PendingRequest,
+  index: number,
+): void {
+  const { primary } = partition;
+  const answer = (): void => {
+    if (primary.durableIndex < index) service.wait(pending, answer);
+    else respondAfter(service, pending, beginResponse('yes'), index, true);
+  };
+  pending.enter('applying');
+  primary.requestFlush(index);
+  partition.onChanged();
+  answer();
+}

@@ -2,14 +2,14 @@
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
 import { isTransactionNote } from '../../../core/replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../protocol/databases.js';
+import { type DatabaseSet, hasDatabaseOf, setOfDatabase } from '../../../protocol/databases.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../../protocol/requests.js';
 import { isScripted } from '../../../protocol/programs.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
 import { inheritedBatches } from './batch-lockset.js';
 import { type Lockset, isOlder, LockTable, type Waiter } from './lock-table.js';
-import type { MessageOf } from './messages.js';
+import type { MessageOf, WholeLock } from './messages.js';
 import { decodeRecord } from './records.js';
 import type { RequestSteps } from './transaction-deps.js';
 
@@ -27,6 +27,8 @@ export class PartitionLocks {
   /** The flushes that have begun or wait for intents. They delay new locks. */
   private flushes: PendingRequest[] = [];
   private delayedScans: PendingRequest[] = [];
+  /** The requests that have waited for the lock on a database, and may not have had their turn since. */
+  private readonly overdue = new Set<PendingRequest>();
 
   constructor(deps: PartitionServiceDeps, steps: RequestSteps) {
     this.deps = deps;
@@ -56,12 +58,11 @@ export class PartitionLocks {
     if (!('key' in request) && blockers.some(({ batch, serial }) => batch !== undefined && serial > arrival))
       this.delayedScans.push(pending);
     this.arrivals.set(pending, arrival);
-    const isParked = this.woundOrWait(
-      pending,
-      blockers,
-      0,
-      ({ serial }) => request.type === 'flush' || serial > arrival,
-    );
+    const isWhole = ({ batch }: Lockset): boolean => (batch?.lockedDatabases ?? 0) !== 0;
+    if (blockers.some(isWhole)) this.overdue.add(pending);
+    const mayWound = (lockset: Lockset): boolean =>
+      request.type === 'flush' || (lockset.serial > arrival && !isWhole(lockset));
+    const isParked = this.woundOrWait(pending, blockers, 0, mayWound);
     this.deps.scheduler.soon(() => table.wake());
     return isParked;
   }
@@ -90,6 +91,35 @@ export class PartitionLocks {
     return this.woundOrWait(pending, others, ageMs, (lockset) => isOlder(message, lockset));
   }
 
+  /** Returns true once `lockset` alone has locks in the databases, or may go on to that. Otherwise the request is parked (I190). */
+  tryLockDatabases(pending: PendingRequest, lockset: Lockset, { databases, isProbe }: WholeLock): boolean {
+    const { table } = this;
+    const mayWound = (other: Lockset): boolean => isOlder(lockset, other);
+    const others = (): readonly Lockset[] =>
+      table.locksetsIn(databases).filter((other) => other !== lockset && other.mode !== 'mark');
+    if (isProbe) {
+      const isLong = (other: Lockset): boolean =>
+        other.batch !== undefined && (other.intent === undefined ? !mayWound(other) : other.serial < lockset.serial);
+      return !this.woundOrWait(pending, others().filter(isLong), lockset.ageMs, () => false);
+    }
+    if (((lockset.batch?.lockedDatabases ?? 0) & databases) !== databases) {
+      const rivals = others().filter(({ batch }) => ((batch?.lockedDatabases ?? 0) & databases) !== 0);
+      if (this.woundOrWait(pending, rivals, lockset.ageMs, mayWound)) return false;
+      if (this.hasOverdue || this.flushes.some((flush) => (deletedBy(flush) & databases) !== 0)) {
+        this.steps.parkForRetry(pending);
+        return false;
+      }
+      lockset.batch?.addDatabases(databases);
+    }
+    return !this.woundOrWait(pending, others(), lockset.ageMs, mayWound);
+  }
+
+  /** Whether a request that the last lock on a database has delayed still waits for its turn on the thread. */
+  private get hasOverdue(): boolean {
+    for (const pending of this.overdue) if (pending.stage !== 'queued') this.overdue.delete(pending);
+    return this.overdue.size > 0;
+  }
+
   /** Whether a scan or count waits for a batch that came after it. Further batches would starve it. */
   get delaysScan(): boolean {
     this.delayedScans = this.delayedScans.filter(({ settled }) => !settled);
@@ -109,6 +139,7 @@ export class PartitionLocks {
   /** Call it periodically. */
   dropSettled(): void {
     if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
+    for (const pending of this.overdue) if (pending.settled) this.overdue.delete(pending);
     for (const lockset of this.restored?.locksets.values() ?? []) {
       if (lockset.waiters.length === 0) continue;
       lockset.waiters = lockset.waiters.filter(({ request }) => !request.settled);
@@ -125,7 +156,7 @@ export class PartitionLocks {
   }
 
   private isBeingFlushed(key: Uint8Array): boolean {
-    return this.flushes.some((flush) => isDeleting(flush, key));
+    return this.flushes.some((flush) => hasDatabaseOf(deletedBy(flush), key));
   }
 
   /**
@@ -145,11 +176,7 @@ export class PartitionLocks {
 
   private blockersOf(request: KvRequest, arrival: number): readonly Lockset[] {
     const { table } = this;
-    if (request.type === 'flush')
-      return [...table.locksets.values()].filter(
-        ({ keys, batch }) =>
-          batch?.locksIn(request.database ?? 0) ?? [...keys.values()].some(({ key }) => covers(request, key)),
-      );
+    if (request.type === 'flush') return table.locksetsIn(setOfDatabase(request.database ?? 0));
     // A transaction that was acknowledged before a scan or count began may still be an intent here. A dump must not see
     // a suspended TTL either.
     if (request.type === 'scan' || request.type === 'count')
@@ -211,10 +238,7 @@ export class PartitionLocks {
   }
 }
 
-function covers({ database = 0 }: Extract<KvRequest, { readonly type: 'flush' }>, key: Uint8Array): boolean {
-  return database === ALL_DATABASES || database === databaseOf(key);
-}
-
-function isDeleting({ request, settled, decided }: PendingRequest, key: Uint8Array): boolean {
-  return !settled && decided === undefined && request.type === 'flush' && covers(request, key);
+/** Returns the databases from which a flush is still deleting. */
+function deletedBy({ request, settled, decided }: PendingRequest): DatabaseSet {
+  return !settled && decided === undefined && request.type === 'flush' ? setOfDatabase(request.database ?? 0) : 0;
 }

@@ -10,9 +10,13 @@ import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
+import { keyInSlot, type SlotRange } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
+import { partitionsOf } from '../../../core/cluster/map/slot-table.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
-import type { ReadReply } from '../../../protocol/replies.js';
+import type { DatabasePart } from '../../../core/store/overlay/locked-databases.js';
+import { setOfDatabase, slotsOfDatabase } from '../../../protocol/databases.js';
+import type { KvReply, ReadReply } from '../../../protocol/replies.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import type { GetRequest, KeyRequest } from '../../../protocol/requests.js';
 import type { ScriptReply } from '../../../core/store/scripts.js';
@@ -25,12 +29,19 @@ import { asReserveRefusal } from '../../data/reserve-refusals.js';
 import { type KeySnapshot, readSnapshot } from '../../locked-keys/key-snapshots.js';
 import type { TransactionGate } from '../../snapshots/transaction-gate.js';
 import type { ExecutionClaim } from '../../staged/execution-claim.js';
-import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
+import {
+  Conflict,
+  type DatabaseRead,
+  type KeySource,
+  type ReadReceiver,
+  type StagedRead,
+} from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
 import { capacityRefusal, type PartitionDemand, usesNodeReserve, withCompressedPieces } from './batch-memory.js';
 import type { BatchReads } from './batch-reads.js';
 import { replyForCoordinator, snapshotForCoordinator, storedForOwner, writeForOwner } from './clock-skew.js';
+import type { MessageOf } from './messages.js';
 
 const POLL_MS = 50;
 /** The pieces are compressed if their data shrinks by this share. */
@@ -53,6 +64,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   private readonly plans = new Map<Part, BatchPlan>();
   private readonly homeNumber = this.numberOf(this.deps.homeKey);
   private mayUseReserve = false;
+  readonly slots = this.deps.routes.slots;
 
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     assert(request !== undefined, 'an attempt has a program');
@@ -125,6 +137,27 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     await settleAll([...this.byPartition(reads)].map(([part, own]) => this.fetchFrom(part, own, receiver)));
   }
 
+  async lockDatabase({ database, within }: DatabasePart): Promise<void> {
+    const parts = this.partsOf(database, within);
+    for (const isProbe of [true, false]) {
+      const whole = { databases: setOfDatabase(database), isProbe };
+      const lock = async (part: Part): Promise<void> =>
+        void (await this.requestLocks(part, [{ type: 'inspect', key: part.key }], { whole }));
+      await settleAll(parts.map(lock));
+      await this.pause();
+    }
+  }
+
+  read(request: DatabaseRead): Promise<KvReply> {
+    return this.deps.routes.send(request, this.deps.lockTimeoutMs);
+  }
+
+  /** Returns the partitions of a database. Home is one of them, so that it knows of a flush when it decides. */
+  private partsOf(database: number, within?: readonly SlotRange[]): readonly Part[] {
+    const ranges = partitionsOf(this.slots, slotsOfDatabase(database, within));
+    return [...new Set([this.home, ...ranges.map(({ first }) => this.partOf(keyInSlot(first)))])];
+  }
+
   override async pause(): Promise<void> {
     const { nextTurn, isWanted, local, id } = this.deps;
     await nextTurn();
@@ -173,10 +206,14 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   }
 
   /** Keeps its other locks while it waits for an older batch. */
-  protected override async requestLocks(part: Part, reads: readonly KeyRequest[]): Promise<ByteReader> {
+  protected override async requestLocks(
+    part: Part,
+    reads: readonly KeyRequest[],
+    staged?: Pick<MessageOf<'lock'>, 'whole'>,
+  ): Promise<ByteReader> {
     for (; ; await super.pause()) {
       try {
-        return await super.requestLocks(part, reads, this.deps.horizonMs);
+        return await super.requestLocks(part, reads, { horizonMs: this.deps.horizonMs, ...staged });
       } catch (error) {
         if (!(error instanceof DcacheError && error.code === 'KEY_LOCKED')) throw error;
       }
@@ -215,7 +252,8 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     }
   }
 
-  private *plan({ writes, events = [], growth, stored }: StagedOutcome): Paced<void> {
+  private *plan({ writes, events = [], growth, stored, cleared }: StagedOutcome): Paced<void> {
+    for (const database of cleared) for (const part of this.partsOf(database)) (part.cleared ??= []).push(database);
     const growthOf = new Map<Part, number>();
     yield* forEachPaced(writes, (write) => {
       const part = this.partOf(write.key);

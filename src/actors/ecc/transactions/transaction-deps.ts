@@ -3,6 +3,7 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Metrics } from '../../../base/metrics.js';
+import type { SlotTable } from '../../../core/cluster/map/slot-table.js';
 import type { KvReply } from '../../../protocol/replies.js';
 import type { KeyWrite, KvRequest } from '../../../protocol/requests.js';
 import type { ScriptedTransaction } from '../../../protocol/programs.js';
@@ -22,6 +23,8 @@ import { ProgramQueues } from './program-queues.js';
 export interface PartitionRoutes {
   /** Returns the number of the key's partition. A switch replaces the function, so one that is kept stays consistent. */
   readonly numberOf: (key: Uint8Array) => number;
+  /** The table by which `numberOf` divides the slots. */
+  readonly slots: SlotTable;
   /** Returns where the key's partition is stored, if that is known. */
   placementOf?(key: Uint8Array): Pick<PartitionDemand, 'group' | 'nodes'> | undefined;
   /** Returns undefined while the key has no primary, or its reads must wait. */

@@ -129,3 +129,8 @@ export function movedBelowIn({ share, movedBelow = 0, ...group }: Group, positio
   const { first, last } = evenRange(share.index * k + position, share.count * k);
   return movedBelow <= first ? 0 : Math.min(movedBelow, last + 1);
 }
+
+/** Returns the slots of each partition that has some of these. */
+export function partitionsOf(table: SlotTable, wanted: readonly SlotRange[]): readonly SlotRange[] {
+  return [...new Set(wanted.flatMap((range) => table.overlapping(range)))].map(({ first, last }) => ({ first, last }));
+}

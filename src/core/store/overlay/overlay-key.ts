@@ -36,6 +36,7 @@ import { checkKey, tooLongToRead } from '../../../protocol/request-checks.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
 import { splicesBetween } from './document-diff.js';
+import type { LockedDatabases } from './locked-databases.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
 
@@ -63,6 +64,8 @@ export interface RemoteKeys {
    * pause before that command, so that they are fetched.
    */
   readonly prefetch?: (key: Uint8Array) => boolean;
+  /** Set for a staged program at the node that coordinates it. */
+  readonly databases?: LockedDatabases;
   /** Receives an estimate of the memory that a staged run holds, after each time slice. */
   readonly onUsage?: (bytes: number) => void;
 }

@@ -3,21 +3,30 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
-import { toLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { markProgress } from '../../../base/progress.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import type { Collection } from '../../../protocol/collection.js';
 import { encodeAny } from '../../../protocol/codecs/any-value.js';
+import { ALL_DATABASES, databaseOf, isInDatabase } from '../../../protocol/databases.js';
 import type { CollectionFields, OpenCollection } from '../keyspace.js';
 import { applyChange, namesOf } from '../operations/change-hash.js';
 import type { ValueWriteCommand } from '../operations/command.js';
 import type { RequestOf, GetRequest, HashChange, KeyRequest, SeenKey } from '../../../protocol/requests.js';
 import { VALUE_WRITES } from '../operations/key-commands.js';
 import { timeLeftMs } from '../operations/write-options.js';
-import { type KeyReply, rejected, wrongType, wrongTypeError } from '../../../protocol/replies.js';
+import { renameSourceOf } from '../staged/suspended-ttls.js';
+import {
+  collectionEntry,
+  type KeyReply,
+  rejected,
+  type ScanEntry,
+  wrongType,
+  wrongTypeError,
+} from '../../../protocol/replies.js';
 import { isStorableKey } from '../../../protocol/request-checks.js';
 import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
 import { OverlayFields } from './overlay-fields.js';
@@ -28,7 +37,27 @@ export type { KeyListener, ReadKey };
 
 type ValueWrite = keyof typeof VALUE_WRITES;
 
+/** A key that a program has accessed, in its current state. */
+export interface KnownKey {
+  readonly key: Uint8Array;
+  readonly exists: boolean;
+  /** Whether it existed when it was first accessed since its database was last flushed. */
+  readonly wasStored: boolean;
+  /** Describes it as a scan without values would. */
+  entry(): ScanEntry | undefined;
+}
+
 const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
+/** The key is not read, so it counts as watched. */
+const READ_CLEARED: ReadKey = () => ({
+  type: 'inspect',
+  found: false,
+  version: 0,
+  valueBytes: 0,
+  ttlMs: null,
+  expiresAtMs: null,
+  absence: 0,
+});
 
 export class TransactionOverlay implements CollectionHost {
   /** Is charged for each field of an open collection that is read or written. */
@@ -58,6 +87,10 @@ export class TransactionOverlay implements CollectionHost {
   script = 0;
   /** The number of the first program that has pushed to each key with blocked clients, by the key in Latin-1. */
   wokenBy: Map<string, number> | undefined;
+  /** The databases whose stored keys are deleted before any other effect. Other classes only read it. */
+  cleared: readonly number[] = NO_ITEMS;
+  /** The writes by which WATCH notices the keys that were created before a flush (I180 b). */
+  private forgotten: KeyRequest[] = [];
   private isMinimal = false;
   private supportsCollections = false;
   private readonly isExpiryPaused: () => boolean;
@@ -77,6 +110,7 @@ export class TransactionOverlay implements CollectionHost {
     this.keys = new LargeMap();
     this.last = undefined;
     this.renames = [];
+    if (this.cleared.length > 0) [this.cleared, this.forgotten] = [NO_ITEMS, []];
     this.unsaved = [];
     this.read = read;
     this.nowMs = nowMs;
@@ -173,9 +207,40 @@ export class TransactionOverlay implements CollectionHost {
     return all;
   }
 
-  /** Yields the keys that have been accessed, in their current state. */
-  *knownKeys(): Generator<{ readonly key: Uint8Array; readonly exists: boolean }, void> {
-    for (const { seen, content } of this.keys.values()) yield { key: seen.key, exists: content !== undefined };
+  *knownKeys(): Generator<KnownKey, void> {
+    for (const key of this.keys.values()) yield describe(key);
+  }
+
+  knownKey(key: Uint8Array): KnownKey | undefined {
+    const known = this.keys.get(toLatin1(key));
+    return known && describe(known);
+  }
+
+  /** @param database A database number, or ALL_DATABASES. */
+  isCleared(database: number): boolean {
+    return this.cleared.some((each) => each === database || each === ALL_DATABASES);
+  }
+
+  /**
+   * Deletes all keys of a database, or of ALL_DATABASES, without reading them. Returns false, and does nothing, if a stored
+   * collection has been renamed into or out of it, because that rename would come after the clearing (I191 a).
+   */
+  *tryClear(database: number): Paced<boolean> {
+    const isInside = (key: Uint8Array): boolean => isInDatabase(key, database);
+    if (this.renames.some((write) => isInside(renameSourceOf(write) ?? write.key) !== isInside(write.key)))
+      return false;
+    this.renames = this.renames.filter(({ key }) => !isInside(key));
+    // A key that stayed known could have effects that build on its stored value.
+    const kept = new LargeMap<OverlayKey>();
+    yield* forEachPaced(this.keys, ([name, key]) => {
+      if (!isInside(key.seen.key)) return kept.set(name, key);
+      if (!key.isWritten || key.seen.absence === undefined) return;
+      key.delete();
+      this.forgotten.push(...key.lastWrites(false, []));
+    });
+    [this.keys, this.last] = [kept, undefined];
+    if (!this.isCleared(database)) this.cleared = database === ALL_DATABASES ? [database] : [...this.cleared, database];
+    return true;
   }
 
   /** Returns whether the key is still as a client saw it, taking the overlay's changes into account. */
@@ -217,7 +282,7 @@ export class TransactionOverlay implements CollectionHost {
         else last = appended(last, write);
       }
     }
-    return edits.concat(this.renames, last, deletes);
+    return edits.concat(this.forgotten, this.renames, last, deletes);
   }
 
   /** See `StagedResult`. */
@@ -241,7 +306,8 @@ export class TransactionOverlay implements CollectionHost {
     if (drafted === undefined) {
       // It is always missing, so nothing depends on it and nothing is written to it.
       if (!isStorableKey(key)) return new OverlayKey(this, key, READ_NOTHING, this);
-      const read: ReadKey = isUse ? this.read : (request) => this.read({ ...request, isNoTouch: true });
+      let read: ReadKey = isUse ? this.read : (request) => this.read({ ...request, isNoTouch: true });
+      if (this.cleared.length > 0 && this.isCleared(databaseOf(key))) read = READ_CLEARED;
       drafted = new OverlayKey(this, key, read, this, !this.isMinimal);
       this.keys.set(name, drafted);
     } else if (isUse && !drafted.isUsed && drafted.seen.version > 0) this.read({ type: 'inspect', key, isUse });
@@ -342,4 +408,13 @@ export class TransactionOverlay implements CollectionHost {
     if (this.listener === undefined) finished(fields.index());
     else this.listener.prepare(fields.index());
   }
+}
+
+function describe({ seen: { key, version }, content, fields, as }: OverlayKey): KnownKey {
+  const entry = (): ScanEntry | undefined => {
+    const plain = { key, value: EMPTY_BYTES, version, ttlMs: null };
+    if (fields !== undefined) return collectionEntry(plain, fields.of);
+    return content === undefined ? undefined : as === undefined ? plain : { ...plain, as };
+  };
+  return { key, exists: content !== undefined, wasStored: version > 0, entry };
 }

@@ -9,6 +9,7 @@ import { lengthOf } from '../collections/hash-answers.js';
 import type { KvDecisions } from '../kv-decisions.js';
 import type { BatchWrite, ValueWrite } from '../log/logged-writes.js';
 import { costOfPatches, isSplice } from '../operations/patch-cost.js';
+import { databaseOf, type DatabaseSet, hasDatabaseOf, setOfDatabase } from '../../../protocol/databases.js';
 import { rejected, type Rejection, type WriteReply } from '../../../protocol/replies.js';
 import { keysOfRequest } from '../request-keys.js';
 import { ALWAYS, type KeyRequest, type KvRequest, type WriteRequest } from '../../../protocol/requests.js';
@@ -25,10 +26,21 @@ export class LoggedBatch extends StagedBatch {
   reservedBytes = 0;
   /** The number of the last piece that names each key, in Latin-1. */
   private readonly lastPieces = new LargeMap<number>();
+  /** The databases that each piece flushes, by its number. */
+  private readonly clears = new Map<number, DatabaseSet>();
+  /** The databases of its keys. It may include those of applied pieces, so only a leader's choices depend on it. */
+  usedDatabases: DatabaseSet = 0;
 
   override add(bytes: Uint8Array, isLast = false): void {
-    const { keys, reservedBytes } = decodePiece(bytes);
-    for (const key of keys) this.lastPieces.set(toLatin1(key), this.nextNumber);
+    const { keys, reservedBytes, clears } = decodePiece(bytes);
+    for (const key of keys) {
+      this.lastPieces.set(toLatin1(key), this.nextNumber);
+      this.usedDatabases |= setOfDatabase(databaseOf(key));
+    }
+    if (clears !== undefined) {
+      this.clears.set(this.nextNumber, setOfDatabase(clears));
+      this.usedDatabases |= setOfDatabase(clears);
+    }
     this.reservedBytes += reservedBytes;
     super.add(bytes, isLast);
   }
@@ -41,6 +53,13 @@ export class LoggedBatch extends StagedBatch {
   /** The result depends only on the remaining pieces, so that a replica restored from a snapshot agrees. */
   locks(name: string): boolean {
     return (this.lastPieces.get(name) ?? -1) >= this.first;
+  }
+
+  /** Returns whether a remaining piece flushes the key's database. */
+  flushes(key: Uint8Array): boolean {
+    for (const [number, databases] of this.clears)
+      if (number >= this.first && hasDatabaseOf(databases, key)) return true;
+    return false;
   }
 }
 
@@ -60,6 +79,13 @@ export class LoggedBatches {
 
   isLocked(key: Uint8Array, isExempt?: (batch: LoggedBatch) => boolean): boolean {
     if (this.isEmpty) return false;
+    for (const batch of this.all.values()) if (isExempt?.(batch) !== true && batch.flushes(key)) return true;
+    return this.isNamed(key, isExempt);
+  }
+
+  /** Works like `isLocked` without the locks on databases, which do not prevent eviction (I190 d). */
+  isNamed(key: Uint8Array, isExempt?: (batch: LoggedBatch) => boolean): boolean {
+    if (this.isEmpty) return false;
     const name = toLatin1(key);
     for (const batch of this.all.values()) if (isExempt?.(batch) !== true && batch.locks(name)) return true;
     return false;
@@ -68,6 +94,12 @@ export class LoggedBatches {
   /** Returns the rejection of a write that was proposed before its key was locked (I50). */
   refusalOf(write: WriteRequest): Rejection | undefined {
     if (this.isEmpty || !usesKey(write, (key) => this.isLocked(key))) return undefined;
+    // I191 c: the leader flushes for a committed batch with ordinary entries.
+    if (
+      write.type === 'flush' &&
+      [...this.all.values()].some(({ nextCleared }) => nextCleared === (write.database ?? 0))
+    )
+      return undefined;
     return rejected('OVERLOADED', 'a large transaction has locked the key; nothing was changed, retry shortly');
   }
 

@@ -1,10 +1,11 @@
 /**
  * Encodes the pieces of a staged batch, which are stored in logs, images and snapshots from cluster version 10 on.
  *
- *   piece   := kind(1 byte) reservedBytes(varint) data(length, bytes) count(varint) (key version expiry)* keys
+ *   piece   := kind(1 byte) reservedBytes(varint) data(length, bytes) count(varint) (key version expiry)* keys database(1 byte)?
  *   planned := number(varint) isLast(1 byte) mayUseReserve(1 byte) totalBytes(varint) growthBytes(varint) piece(length, bytes)
  *
  * From cluster version 11 on, the kinds 3 to 5 are the kinds 0 to 2 with data in Brotli (RFC 7932). Only ecc mode has them.
+ * From cluster version 17 on, a piece that flushes a database ends with its number.
  */
 import { readByteStrings, readList, ByteReader } from '../../../base/byte-reader.js';
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
@@ -30,6 +31,8 @@ export interface Piece {
   readonly suspended: readonly ExpiringKey[];
   /** The keys that stay locked while the piece exists. */
   readonly keys: readonly Uint8Array[];
+  /** The database, or ALL_DATABASES, that stays locked likewise, and is flushed before the piece is dropped (I191). */
+  readonly clears?: number | undefined;
 }
 
 /** An encoded piece, with what a store needs to admit it. */
@@ -43,7 +46,7 @@ export interface PlannedPiece {
   readonly bytes: Uint8Array;
 }
 
-export function encodePiece({ kind, isCompressed, reservedBytes, data, suspended, keys }: Piece): Uint8Array {
+export function encodePiece({ kind, isCompressed, reservedBytes, data, suspended, keys, clears }: Piece): Uint8Array {
   const writer = new ByteWriter(keys.reduce((sum, { length }) => sum + length + 3, data.length + 32));
   writer
     .uint8(KINDS.indexOf(kind) + (isCompressed === true ? KINDS.length : 0))
@@ -52,6 +55,7 @@ export function encodePiece({ kind, isCompressed, reservedBytes, data, suspended
     .varint(suspended.length);
   for (const { key, version, expiresAtMs } of suspended) writer.lengthAndBytes(key).varint(version).varint(expiresAtMs);
   writeByteStrings(writer, keys);
+  if (clears !== undefined) writer.uint8(clears);
   return writer.written();
 }
 
@@ -71,6 +75,7 @@ export function decodePiece(bytes: Uint8Array): Piece {
       expiresAtMs: reader.varint(),
     })),
     keys: readByteStrings(reader),
+    ...(reader.remaining > 0 && { clears: reader.uint8() }),
   };
 }
 

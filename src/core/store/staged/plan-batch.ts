@@ -44,6 +44,8 @@ export interface BatchEffects extends Effects {
   readonly compressedSize?: CompressedSize | undefined;
   /** The store that tells what splices decompress, if memory is limited. */
   readonly store?: SegmentStore | undefined;
+  /** The databases to flush before the writes. */
+  readonly cleared?: readonly number[];
   /** Keys to lock from the first piece to the last, so that the batch does not evict them. */
   readonly protectedKeys?: readonly Uint8Array[];
 }
@@ -172,7 +174,7 @@ function itemsOf(write: KeyRequest): number {
 }
 
 function* piecesOf(
-  { writes, events, stored, protectedKeys = [] }: BatchEffects,
+  { writes, events, stored, protectedKeys = [], cleared = [] }: BatchEffects,
   allSuspended: readonly ExpiringKey[],
   { stepItems, stepBytes, largeValueBytes, pieceBytes }: StepSizes,
 ): Generator<UnpricedPiece, void> {
@@ -202,6 +204,7 @@ function* piecesOf(
     for (const keys of groupsOf(protectedKeys, 8 * stepItems, stepBytes, ({ length }) => length))
       for (const piece of step({}, keys)) yield { ...piece, isFree: true };
   }
+  for (const clears of cleared) for (const piece of step({}, [])) yield { ...piece, clears, isFree: true };
   yield* protect();
   const maxSuspensions = Math.min(stepItems, SUSPENSIONS_PER_PIECE);
   for (const group of groupsOf(allSuspended, maxSuspensions, stepBytes, (each) => costOf(suspendTtl(each))))

@@ -64,6 +64,12 @@ export class StagedBatch {
     if (!this.isResolved) this.state = commits && this.state === 'prepared' ? 'committed' : 'aborted';
   }
 
+  /** The database that must be flushed before the next step, if any. */
+  get nextCleared(): number | undefined {
+    const piece = this.state === 'committed' ? this.pieces.get(this.first) : undefined;
+    return piece && decodePiece(piece).clears;
+  }
+
   /** Returns the next step of a resolved batch that has pieces. Its bytes are views of them. */
   nextStep(decode: (bytes: Uint8Array) => Piece = decodePiece): BatchStep {
     const taken: Piece[] = [];

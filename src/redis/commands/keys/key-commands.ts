@@ -1,15 +1,6 @@
-/** Implements the commands for keys of any type and for the whole keyspace. */
-import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { literalPrefix, matchesGlob } from '../../../base/glob.js';
-import { LIMITS } from '../../../base/limits.js';
-import type { SlotRange } from '../../../base/slots.js';
-import { DATA_TYPE_NAMES, DATA_TYPES } from '../../../protocol/data-types.js';
-import { ALL_DATABASES, slotsOfDatabase } from '../../../protocol/databases.js';
+/** Implements the commands for keys of any type. */
+import { DATA_TYPES } from '../../../protocol/data-types.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../protocol/requests.js';
-import { numberAt } from '../../../service/numbered-scan.js';
-import { slotsOf } from '../../../service/topology.js';
-import type { RedisClient } from '../../client/redis-client.js';
-import { ownSlots, scannedSlots } from '../../client/slot-owners.js';
 import {
   parseExpireConditions,
   ALL_KEYS,
@@ -20,22 +11,14 @@ import {
   type CommandRow,
   clampExpiry,
   int64,
-  integer,
   lifetimeAfter,
   MAX_INT64,
-  NO_KEYS,
-  syntaxError,
   toCommand,
-  word,
 } from '../../definition/command.js';
-import { StringList } from '../../resp/large-replies.js';
-import { OK, type Reply } from '../../resp/replies.js';
 import type { Handler } from '../../spec/handler.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
-const DEFAULT_COUNT = 10;
-const MATCH_ALL = Buffer.from('*');
 
 const remove: Handler = ({ keyspace }, keys) =>
   keys.filter((key) => keyspace.ask({ type: 'delete', key, condition: ALWAYS }).deleted).length;
@@ -76,108 +59,6 @@ function ttlHandler(toReply: (times: { ttlMs: number; expiresAtMs: number }) => 
   };
 }
 
-/** A longer page is encoded at once, so that its objects do not survive until the pipeline is answered. */
-const MIN_ENCODED_KEYS = 64;
-
-async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const cursorText = arg(args, 0).toString('latin1');
-  if (!/^\d{1,20}$/.test(cursorText)) throw new CommandError('ERR invalid cursor');
-  let pattern: Buffer = MATCH_ALL;
-  let count = DEFAULT_COUNT;
-  let type: string | undefined;
-  for (let i = 1; i < args.length; i += 2) {
-    const option = word(args, i);
-    if (option === 'match') pattern = arg(args, i + 1);
-    else if (option === 'type') type = word(args, i + 1);
-    else if (option === 'count') {
-      count = integer(arg(args, i + 1));
-      if (count < 1) throw syntaxError();
-    } else throw syntaxError();
-  }
-  const wantedType = DATA_TYPE_NAMES.find((known) => DATA_TYPES[known].typeName.toLowerCase() === type);
-  if (type !== undefined && wantedType === undefined) return ['0', []];
-  const limit = Math.min(count, LIMITS.maxScanPage);
-  const visits = Math.max(LIMITS.minScanVisits, count * LIMITS.scanVisitsPerKey);
-  const maxVisits = Math.min(visits, Number.MAX_SAFE_INTEGER);
-  const { database } = client;
-  const { entries, next } = await client.requests.runAsBarrier(() => {
-    const { owners } = client.node;
-    const within = owners && scannedSlots(owners, client.scannedAtMs);
-    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit, { within, maxVisits });
-  });
-  if (next === 0) client.scannedAtMs = performance.now();
-  const wanted = entries.filter((entry) => {
-    const found = entry.isHash === true ? (entry.of ?? 'hash') : (entry.as ?? 'string');
-    return (type === undefined || found === wantedType) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
-  });
-  if (wanted.length < MIN_ENCODED_KEYS) return [String(next), wanted.map(({ key }) => key)];
-  const list = new StringList();
-  for (const { key } of wanted) list.add(key);
-  return [String(next), list.reply];
-}
-
-function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const pattern = arg(args, 0);
-  const { database } = client;
-  return client.requests.runAsBarrier(async () => {
-    const found = new StringList();
-    let bytes = 0;
-    for await (const key of client.keys(database, literalPrefix(pattern))) {
-      if (!matchesGlob(pattern, key)) continue;
-      found.add(key);
-      bytes += key.length;
-      if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-        throw new CommandError(`ERR the matching keys exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; use SCAN`);
-      }
-    }
-    return found.reply;
-  });
-}
-
-/** Returns the first key from a random scan position on, wrapping around to the start if there is none. */
-function randomKey(client: RedisClient): Promise<Reply> {
-  const { database, node } = client;
-  return client.requests.runAsBarrier(async () => {
-    const within = node.owners && ownSlots(node.owners);
-    const slot = randomSlot(slotsOfDatabase(database, within));
-    if (slot === undefined) return null;
-    const random = numberAt(slotsOf(node.service.topology.current), slot, Math.random());
-    for (const start of [random, 0]) {
-      let from = start;
-      do {
-        const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1, { within });
-        if (entries[0] !== undefined) return entries[0].key;
-        from = next;
-      } while (from !== 0);
-    }
-    return null;
-  });
-}
-
-function randomSlot(ranges: readonly SlotRange[]): number | undefined {
-  let offset = Math.floor(Math.random() * ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0));
-  for (const { first, last } of ranges) {
-    if (first + offset <= last) return first + offset;
-    offset -= last - first + 1;
-  }
-  return undefined;
-}
-
-function count(client: RedisClient): Promise<Reply> {
-  const { database } = client;
-  return client.requests.runAsBarrier(async () => (await client.countKeys())[database] ?? 0);
-}
-
-function flush(databaseOf: (client: RedisClient) => number) {
-  return async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
-    const isKnown = args.length === 0 || (args.length === 1 && ['async', 'sync'].includes(word(args, 0)));
-    if (!isKnown) throw syntaxError();
-    const database = databaseOf(client);
-    await client.requests.execute({ type: 'flush', ...(database === 0 ? {} : { database }) });
-    return OK;
-  };
-}
-
 const EXPIRE_USAGE = '[NX | XX | GT | LT]';
 
 const TYPE_ROW: CommandRow = {
@@ -191,7 +72,7 @@ const TYPE_ROW: CommandRow = {
   handler: typeOf,
 };
 const TYPE: Command = toCommand('generic', TYPE_ROW);
-/** A TYPE that no client has sent, and that is neither a hit nor a miss. Only nodes send this command. */
+/** A TYPE that no client has sent, and that is neither a hit nor a miss. Only nodes of release 0.11.0 send this command. */
 export const TYPE_PROBE: Command = { ...TYPE, name: 'type|probe', lookups: 'none' };
 
 const ROWS: readonly CommandRow[] = [
@@ -330,67 +211,6 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Returns the expiry as a Unix time in milliseconds; -1 without a TTL, -2 for a missing key',
     isDirect: true,
     handler: ttlHandler(({ expiresAtMs }) => expiresAtMs),
-  },
-  {
-    name: 'scan',
-    arity: -2,
-    flags: ['readonly'],
-    keys: NO_KEYS,
-    since: '2.8.0',
-    usage: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
-    summary: 'Iterates over the keys; a page before the last may be empty',
-    run: scan,
-  },
-  {
-    name: 'keys',
-    arity: 2,
-    flags: ['readonly'],
-    keys: NO_KEYS,
-    since: '1.0.0',
-    usage: 'pattern',
-    summary: 'Returns all keys that match a pattern; prefer SCAN for large databases',
-    run: keys,
-  },
-  {
-    name: 'randomkey',
-    arity: 1,
-    flags: ['readonly'],
-    keys: NO_KEYS,
-    since: '1.0.0',
-    usage: '',
-    summary: 'Returns a random key',
-    run: randomKey,
-  },
-  {
-    name: 'dbsize',
-    arity: 1,
-    flags: READ,
-    keys: NO_KEYS,
-    since: '1.0.0',
-    usage: '',
-    summary:
-      'Returns the number of keys in the database; on the Redis Cluster port, those for which this node is primary',
-    run: count,
-  },
-  {
-    name: 'flushdb',
-    arity: -1,
-    flags: ['write'],
-    keys: NO_KEYS,
-    since: '1.0.0',
-    usage: '[ASYNC | SYNC]',
-    summary: 'Deletes all keys of the database',
-    run: flush(({ database }) => database),
-  },
-  {
-    name: 'flushall',
-    arity: -1,
-    flags: ['write'],
-    keys: NO_KEYS,
-    since: '1.0.0',
-    usage: '[ASYNC | SYNC]',
-    summary: 'Deletes all keys of all databases',
-    run: flush(() => ALL_DATABASES),
   },
 ];
 

@@ -1,5 +1,6 @@
 /** Implements RENAME, RENAMENX, COPY and MOVE. */
 import { mapPaced, type Paced } from '../../../base/paced.js';
+import type { Keyspace } from '../../../core/store/keyspace.js';
 import { eachFieldIn } from '../../../protocol/fields.js';
 import { decodeAny, type AnyValue } from '../../../protocol/codecs/any-value.js';
 import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
@@ -98,10 +99,9 @@ function* transferKey(
   if (moves && source.fieldCount !== undefined) {
     context.keyspace.ask({ type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } });
   } else {
-    const { value } = context.keyspace.ask({ type: 'get', key: from, hash: { type: 'any' } });
-    if (value === null) return toReply('missing');
-    for (const request of yield* writesOf(to, decodeAny(value), lifetimeUntil(source.expiresAtMs)))
-      context.keyspace.ask(request);
+    const writes = yield* copyOf(context.keyspace, from, to, source.expiresAtMs);
+    if (writes === undefined) return toReply('missing');
+    for (const write of writes) context.keyspace.ask(write);
     if (moves) context.keyspace.ask({ type: 'delete', key: from, condition: ALWAYS });
   }
   // A renamed key must not start as one that was never used.
@@ -119,6 +119,17 @@ export function* moveSilently({ keyspace }: CommandContext, from: Buffer, to: Bu
     { keyspace, notify: () => undefined },
     { from, to, moves: true, replaces: true, events: 'rename', toReply: () => OK },
   );
+}
+
+/** Returns the writes that give `to` the value of `from`, or undefined if that key is missing. */
+export function* copyOf(
+  keyspace: Keyspace,
+  from: Buffer,
+  to: Buffer,
+  expiresAtMs: number | null,
+): Paced<readonly KeyRequest[] | undefined> {
+  const { value } = keyspace.ask({ type: 'get', key: from, hash: { type: 'any' } });
+  return value === null ? undefined : yield* writesOf(to, decodeAny(value), lifetimeUntil(expiresAtMs));
 }
 
 function* writesOf(key: Uint8Array, { of, as, value }: AnyValue, lifetime: Lifetime): Paced<readonly KeyRequest[]> {

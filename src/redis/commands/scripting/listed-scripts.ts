@@ -4,7 +4,6 @@ import { isStorableKey } from '../../../protocol/request-checks.js';
 import type { Script } from '../../../protocol/requests.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { arg, CommandError } from '../../definition/command.js';
-import { requestedLists } from '../../executor/key-lists.js';
 import { encodeProgram, listedScript, textOf } from '../../program/program.js';
 import { runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
 import { extractKeys } from '../../spec/key-arguments.js';
@@ -14,7 +13,6 @@ import {
   digestOf,
   fetchRemoteScript,
   functionCall,
-  type ListedKeys,
   mayWrite,
   NO_SCRIPT,
   scopeOf,
@@ -27,8 +25,6 @@ export interface ListedCall {
   /** The declared keys or, without any, the first key that the script uses. */
   readonly keys: readonly Uint8Array[];
   readonly readsOnly: boolean;
-  /** Whether its source does not show that it writes only `keys`. */
-  readonly mayWriteOtherKeys?: boolean;
 }
 
 function scriptToList(call: Call, text: Buffer, scope = scopeOf(call)): Script {
@@ -45,15 +41,14 @@ async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   const { scripts } = client.node;
   const script = scriptToList(call, text);
   const words = listedScript(script, keys);
-  const mayWriteOtherKeys = !readsOnly && !scripts.plain.has(text);
-  if (keys.length > 0) return { words, keys, readsOnly, mayWriteOtherKeys };
+  if (keys.length > 0) return { words, keys, readsOnly };
   let first = tryRunKeyless(scripts.engine, script);
   if (first === undefined) {
     first = await runKeylessSliced(scripts.engine, script);
-    if (!(first instanceof Uint8Array) && first.isStopped && requestedLists(first.encodedReply) === undefined)
+    if (!(first instanceof Uint8Array) && first.isStopped)
       throw new DcacheError('INVALID_ARGUMENT', textOf(first.encodedReply).slice('-ERR '.length).trimEnd());
   }
-  return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly, mayWriteOtherKeys };
+  return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
 }
 
 /**
@@ -65,14 +60,13 @@ export async function listedEval(
   client: RedisClient,
   { command, args }: QueuedCommand,
   database: number,
-  listed: ListedKeys | undefined,
 ): Promise<ListedCall> {
   if (command.name.startsWith('fcall')) {
     await client.node.functions.untilCurrent();
     const { call, text } = functionCall(client, args, command.name.endsWith('_ro'));
-    return listedCall({ ...call, database, listed }, text);
+    return listedCall({ ...call, database }, text);
   }
-  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database, listed };
+  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
   const { texts } = client.node.scripts;
   const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
   const text = texts.find(digest) ?? (await fetchRemoteScript(client, digest));
@@ -94,19 +88,4 @@ export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedC
   // The port matters only to SELECT, which this script never calls.
   const script = scriptToList(call, CALL_ONE_COMMAND, { ...scopeOf(call), isCluster: false });
   return { words: listedScript(script, keys), keys, readsOnly };
-}
-
-const LIST_KEYS = Buffer.from("return redis.call('KEYS', ARGV[1])");
-const COUNT_KEYS = Buffer.from("return #redis.call('KEYS', '*')");
-
-/** Wraps a queued KEYS or DBSIZE in a script, which sees the keys as they are at its position. */
-export function listedKeyspaceRead(
-  client: RedisClient,
-  { command, args }: QueuedCommand,
-  database: number,
-  listed: ListedKeys | undefined,
-): ListedCall {
-  const call = { client, database, keys: [], unstorable: undefined, args, readsOnly: true, listed };
-  const script = scriptToList(call, command.name === 'keys' ? LIST_KEYS : COUNT_KEYS);
-  return { words: listedScript(script, []), keys: [], readsOnly: true };
 }

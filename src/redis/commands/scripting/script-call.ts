@@ -6,7 +6,7 @@ import { nameOf } from '../../../protocol/databases.js';
 import { isStorableKey } from '../../../protocol/request-checks.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, CommandError, int64, integerAtLeast, word, tryParseSmallInt } from '../../definition/command.js';
-import type { KeyList, ScriptScope } from '../../program/program.js';
+import type { ScriptScope } from '../../program/program.js';
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 
@@ -58,13 +58,6 @@ export interface Call {
   readonly unstorable: ScriptScope['unstorable'];
   readonly args: readonly Buffer[];
   readonly readsOnly: boolean;
-  readonly listed?: ListedKeys | undefined;
-}
-
-/** The key lists that a program requested with KEYS in earlier runs, and the number of those runs. */
-export interface ListedKeys {
-  readonly lists: readonly KeyList[];
-  readonly runs: number;
 }
 
 export function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
@@ -98,10 +91,10 @@ export function functionCall(
   return { call: { ...call, args: [arg(args, 0), ...call.args] }, text: found.text };
 }
 
-export function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
+export function scopeOf({ client, database, keys, unstorable }: Call): ScriptScope {
   const prefixes = client.authContext.user?.prefixes ?? NO_ITEMS;
   const isCluster = client.node.owners !== undefined;
-  return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
+  return { database, isCluster, declared: keys.length, prefixes, unstorable };
 }
 
 interface ScriptInfo {

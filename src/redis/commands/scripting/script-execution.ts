@@ -7,16 +7,14 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
 import type { Ask } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
-import { CommandError } from '../../definition/command.js';
 import { commandFailure } from '../../exec/command-request.js';
 import { runBatched, type BatchedCall } from '../../exec/command-batch.js';
 import { firstTier, type Tier } from '../../exec/plan-route.js';
-import { buildLists, type KeyListRequest, requestedLists } from '../../executor/key-lists.js';
 import { splitMessages, hasMessages } from '../../program/published.js';
 import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
 import { type KeylessOutcome, runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
 import { CHANNEL_NOT_ALLOWED } from '../server/pubsub-commands.js';
-import { type Call, scriptInfoOf, type ListedKeys, scopeOf } from './script-call.js';
+import { type Call, scriptInfoOf, scopeOf } from './script-call.js';
 
 /** @param ask Given if the call has already passed the connection's ordering. */
 export function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
@@ -67,7 +65,7 @@ async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Repl
   const proceed = (outcome: KeylessOutcome, askNow?: Ask): Reply | Promise<Reply> =>
     outcome instanceof Uint8Array
       ? execute(call, text, askNow, [outcome])
-      : finishRun(call, text, withoutReports(outcome.encodedReply), askNow);
+      : finishRun(call, withoutReports(outcome.encodedReply), askNow);
   const outcome = tryRunKeyless(scripts.engine, script);
   if (outcome !== undefined) return proceed(outcome, ask);
   const sliced = async (askNow: Ask): Promise<Reply> => proceed(await runKeylessSliced(scripts.engine, script), askNow);
@@ -119,7 +117,7 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
     const { call, text, keys } = this;
     if (this.digest !== '') this.sent = new LazyScript({ ...this.sent.decoded, text }, call.readsOnly);
     const tier = firstTier(call.client, { items: keys.length, bytes: this.sent.bytes });
-    return escalate(this, ask, tier).then((encodedReply) => finishRun(call, text, encodedReply, ask));
+    return escalate(this, ask, tier).then((encodedReply) => finishRun(call, encodedReply, ask));
   }
 
   oneStep(ask: Ask): Promise<Uint8Array | undefined> {
@@ -131,32 +129,9 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
   }
 }
 
-/**
- * The maximum number of runs of a script. Each run may request new key lists based on what it found in earlier ones.
- */
-const MAX_RUNS = 16;
-
-/** Publishes the messages and returns the reply, unless the script must run again with the key lists that it requested. */
-function finishRun(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Reply | Promise<Reply> {
-  const wanted = requestedLists(encodedReply);
-  if (wanted === undefined && !hasMessages(encodedReply)) return { type: 'encoded', bytes: encodedReply };
-  const proceed = async (askNow: Ask): Promise<Reply> =>
-    wanted === undefined
-      ? publishAndReply(call.client, encodedReply)
-      : execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
-  return ask === undefined ? call.client.requests.runAsBarrier(proceed) : proceed(ask);
-}
-
-/** Returns the key lists for the next run of a program. */
-export async function listKeys(
-  client: RedisClient,
-  wanted: readonly KeyListRequest[],
-  { lists, runs }: ListedKeys = { lists: [], runs: 0 },
-): Promise<ListedKeys> {
-  if (runs === MAX_RUNS)
-    throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
-  return {
-    lists: await buildLists(lists, wanted, (database, prefix) => client.keys(database, prefix)),
-    runs: runs + 1,
-  };
+/** Publishes the messages and returns the reply. */
+function finishRun({ client }: Call, encodedReply: Uint8Array, ask?: Ask): Reply | Promise<Reply> {
+  if (!hasMessages(encodedReply)) return { type: 'encoded', bytes: encodedReply };
+  const publish = (): Promise<Reply> => publishAndReply(client, encodedReply);
+  return ask === undefined ? client.requests.runAsBarrier(publish) : publish();
 }

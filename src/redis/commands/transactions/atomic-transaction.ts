@@ -9,17 +9,16 @@ import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureText } from '../../definition/error-replies.js';
 import { isBlockingPop, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
+import { hasDatabaseLocks, inDatabaseWords } from '../../exec/keyspace-program.js';
 import { firstTier, type Tier } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
-import { requestedLists } from '../../executor/key-lists.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
 import { isTooLarge } from '../../requests/program-request.js';
 import { argumentBytes, estimateElements, exceeds } from '../../requests/unit-size.js';
-import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
-import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
-import type { ListedKeys } from '../scripting/script-call.js';
-import { listKeys } from '../scripting/script-execution.js';
+import { errorReply, type Reply } from '../../resp/replies.js';
+import { NEEDS_UPGRADE } from '../../spec/database-view.js';
+import { homeKeyOf, routingKeys } from '../../spec/unstorable-keys.js';
 import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
 import { areUnchanged, hasAbsence } from './watched-keys.js';
 
@@ -40,9 +39,10 @@ export async function runAtomically(
   client: RedisClient,
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
-  keyLists?: ListedKeys,
 ): Promise<Outcome> {
-  const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
+  if (queued.some(({ command }) => command.onKeyspace !== undefined) && !(await hasDatabaseLocks(client)))
+    return { refusal: errorReply(`ERR ${NEEDS_UPGRADE}; nothing was changed`) };
+  const steps = await stepsOf(client, queued, watched.length > 0);
   const unit = await inSlices(unitOf(client, steps, watched));
   let outcome: Outcome;
   try {
@@ -54,12 +54,7 @@ export async function runAtomically(
     if (!(error instanceof DcacheError)) throw error;
     return { refusal: transactionFailure(error, !unit.readsOnly) };
   }
-  if (typeof outcome === 'string') return outcome;
-  if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
-  const wanted = isEncoded(outcome.refusal) ? requestedLists(outcome.refusal.bytes) : undefined;
-  return wanted === undefined
-    ? outcome
-    : runAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
+  return typeof outcome === 'string' || 'refusal' in outcome ? outcome : repliesOf(client, steps, outcome);
 }
 
 /** Some clients send every pipeline as a transaction, so its user may not know that it is one. */
@@ -75,18 +70,22 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
   const sent: Step[] = [];
   const keys = watched.map(({ key }) => key);
   let [elements, bytes, readsOnly] = [0, 0, true];
+  let homeKey: Uint8Array | undefined;
   yield* forEachPaced(steps, (step) => {
     if (step.keys === undefined) return;
     const { queued, listed } = step;
     sent.push(step);
     for (const key of step.keys) keys.push(key);
+    if (step.database !== undefined) homeKey ??= homeKeyOf(step.database, client.authContext.user?.prefixes ?? []);
     elements += estimateElements(queued.command, queued.args);
     bytes += argumentBytes(listed?.words ?? queued.args);
     readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
   });
-  // Scripts that declare no keys may still find some with KEYS.
-  if (keys.length === 0) keys.push(ANY_KEY);
-  const tier = firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
+  if (keys.length === 0) keys.push(homeKey ?? homeKeyOf(0, client.authContext.user?.prefixes ?? []));
+  const tier =
+    homeKey !== undefined
+      ? 'staged'
+      : firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
   return {
     sent,
     watched: readsOnly ? watched.map(withoutAbsence) : watched,
@@ -149,7 +148,9 @@ function withGuard(sent: readonly Step[], commands: CommandWords): CommandWords 
 
 const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
 
-function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Array[] {
+function wordsOf({ queued, listed, database }: Step): readonly Uint8Array[] {
+  if (database !== undefined) return inDatabaseWords(database, queued);
+  const { command, args } = queued;
   if (listed !== undefined) return listed.words;
   let name = ENCODED_NAMES.get(command.name);
   if (name === undefined) ENCODED_NAMES.set(command.name, (name = [Buffer.alloc(command.name.length, command.name)]));

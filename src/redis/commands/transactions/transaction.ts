@@ -1,27 +1,20 @@
 /**
  * Executes what MULTI has queued. The commands and scripts that use keys form one atomic unit, and the others run before
- * or after it. Only a flush or SWAPDB divides a transaction into several units.
+ * or after it.
  */
 import { forEachPaced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import {
-  isBlockingPop,
-  isSideEffectFree,
-  isConnectionCommand,
-  usesKeys,
-  writesAllKeys,
-} from '../../definition/queued-commands.js';
+import { isBlockingPop, isSideEffectFree, isConnectionCommand, usesKeys } from '../../definition/queued-commands.js';
 import { isMultiKey } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
 import type { WatchedKey } from '../../program/program.js';
 import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
-import { errorReply, isList, type Reply } from '../../resp/replies.js';
+import { isList, type Reply } from '../../resp/replies.js';
 import { runAtomically, transactionFailure } from './atomic-transaction.js';
 import { areUnchanged } from './watched-keys.js';
 
 const ABORTED: Reply = { type: 'null-array' };
-const NOT_EXECUTED = errorReply('ERR not executed, because an earlier part of the transaction failed');
 
 export async function runTransaction(
   client: RedisClient,
@@ -32,19 +25,11 @@ export async function runTransaction(
   await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
   const refusal = limitRefusal(queued.length, bytes);
   if (refusal !== undefined) return transactionFailure(refusal, false);
-  const replies: Reply[] = [];
-  for (let from = 0; ;) {
-    const end = indexOrEnd(queued, from, writesAllKeys);
-    // A flush ends the part that the watched keys guard, since it deletes them.
-    const part = await runPart(client, queued.slice(from, end), from === 0 ? watched : []);
-    const flush = queued[end];
-    if (from === 0 && (flush === undefined || !isList(part))) return part;
-    if (!isList(part)) return replies.concat(queued.slice(from).map((_, i) => (from + i < end ? part : NOT_EXECUTED)));
-    for (const reply of part) replies.push(reply);
-    if (flush === undefined) return replies;
-    replies.push(await runQueued(client, flush));
-    from = end + 1;
-  }
+  const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isSideEffectFree(each)) : preambleLength(queued);
+  if (start === 0) return runUnit(client, queued, watched);
+  const before = await runSequentially(client, queued.slice(0, start));
+  const rest = await runUnit(client, queued.slice(start), watched);
+  return isList(rest) ? before.concat(rest) : rest;
 }
 
 function indexOrEnd(
@@ -58,20 +43,7 @@ function indexOrEnd(
   }
 }
 
-/** Runs commands among which there is no flush. Returns their replies, or the one reply that says why they did not run. */
-async function runPart(
-  client: RedisClient,
-  queued: readonly QueuedCommand[],
-  watched: readonly WatchedKey[],
-): Promise<Reply> {
-  const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isSideEffectFree(each)) : preambleLength(queued);
-  if (start === 0) return runUnit(client, queued, watched);
-  const before = await runSequentially(client, queued.slice(0, start));
-  const rest = await runUnit(client, queued.slice(start), watched);
-  return isList(rest) ? before.concat(rest) : rest;
-}
-
-/** Counts the leading commands such as DBSIZE, which must not see the writes. A message is published only after those. */
+/** Counts the leading commands such as INFO, which must not see the writes. A message is published only after those. */
 function preambleLength(queued: readonly QueuedCommand[]): number {
   const end = indexOrEnd(queued, 0, (each) => usesKeys(each) || each.command.group === 'pubsub');
   return queued.slice(0, end).findLastIndex((each) => !isConnectionCommand(each)) + 1;

@@ -7,6 +7,7 @@ import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/e
 import { TransactionGate } from '../../../../src/actors/snapshots/transaction-gate.js';
 import type { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { evenSlotTable } from '../../../../src/core/cluster/map/slot-table.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { KvReply } from '../../../../src/protocol/replies.js';
@@ -58,7 +59,11 @@ export const ONLY_PARTITION: TransactionDeps = {
   shared: new CoordinatorState(() => 0),
   capacityBytes: () => Infinity,
   slackBytes: () => 0,
-  routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
+  routes: {
+    numberOf: () => 0,
+    slots: evenSlotTable(1),
+    send: () => Promise.reject(new Error('there is only one partition')),
+  },
   metrics: NULL_METRICS,
   wallMs: () => 0,
 };

@@ -1,6 +1,7 @@
 /** Tests what a transaction may contain, and how many requests it takes. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DcacheError } from '../../../../src/base/errors.js';
 import { LargeMap } from '../../../../src/base/large-map.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
@@ -114,9 +115,9 @@ test('a lone command with several keys is one request in a transaction', async (
   expect(requests).toHaveLength(1);
 });
 
-test('a keyspace-wide command leaves the other commands in one request', async () => {
+test('keyspace-wide commands are one request with the others', async () => {
   expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :1 +OK');
-  expect(requests.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
+  expect(requests.map(({ type }) => type)).toEqual(['transaction']);
 });
 
 test.each<[readonly string[], string | RegExp]>([
@@ -133,9 +134,47 @@ test.each<[readonly string[], string | RegExp]>([
   expect(await exec(...lines)).toEqual(typeof expected === 'string' ? expected : expect.stringMatching(expected));
 });
 
-test('a flush divides a transaction into two requests', async () => {
+test('a flush is one request with the other commands, and a count waits for it', async () => {
   expect(await exec('INCR a', 'INCR a', 'FLUSHDB', 'INCR a', 'INCR a')).toBe('*5 :1 :2 +OK :1 :2');
-  expect(requests.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
+  expect(requests.map(({ type }) => type)).toEqual(['transaction', 'count']);
+});
+
+test.each<[readonly string[], string]>([
+  [['GET old', 'FLUSHDB', 'APPEND old x', 'SETRANGE new 1 y'], 'old=x new=\0y'],
+  [['INCR old', 'FLUSHALL', 'INCR old', 'FLUSHDB', 'INCR new'], 'new=1'],
+  [['MOVE list 1', 'FLUSHDB', 'SELECT 1', 'MOVE list 0'], 'list=a'],
+  [['MOVE list 1', 'SELECT 1', 'FLUSHDB', 'MOVE list 0'], 'old=1'],
+  [['RENAME list new', 'FLUSHDB', 'SET old 2'], 'old=2'],
+  [['SELECT 1', 'RPUSH old b', 'SET list c', 'SWAPDB 0 1'], 'old=b list=c'],
+  [['SELECT 9', 'RPUSH list b', 'SWAPDB 0 9', 'FLUSHDB'], 'list=b'],
+  [['SWAPDB 0 1', 'SWAPDB 1 0'], 'old=1 list=a'],
+  [["EVAL redis.call('FLUSHDB')redis.call('SET','new',redis.call('DBSIZE')) 0"], 'new=0'],
+])('%j leaves %j in database 0', async (lines, expected) => {
+  await ask('SET old 1');
+  await ask('RPUSH list a');
+  expect(await exec(...lines)).not.toContain('-ERR');
+  await ask('SELECT 0');
+  const found: string[] = [];
+  for (const key of ['old', 'new', 'list']) {
+    const value = await ask((await ask(`TYPE ${key}`)) === '+list' ? `LINDEX ${key} 0` : `GET ${key}`);
+    if (value !== '$-1') found.push(`${key}=${value.split(' ')[1]}`);
+  }
+  expect([found.join(' '), await ask('DBSIZE')]).toEqual([expected, `:${found.length}`]);
+});
+
+test('a large document that is written again after a flush does not build on its stored text', async () => {
+  const text = (last: number): string => JSON.stringify({ long: 'x'.repeat(200_000), last });
+  await ask(`JSON.SET doc $ ${text(1)}`);
+  await exec('JSON.GET doc $.last', 'FLUSHDB', `JSON.SET doc $ ${text(2)}`);
+  expect(await ask('JSON.GET doc $.last')).toBe('$3 [2]');
+});
+
+test('the refusal of a transaction above the limits names a plain pipeline', async () => {
+  const tooLarge = await FakeRedisPort.open(() => Promise.reject(new DcacheError('VALUE_TOO_LARGE', 'too large')));
+  onTestFinished(() => tooLarge.close());
+  const other = await tooLarge.connect();
+  for (const words of [['MULTI'], ['DEL', 'a'], ['HSET', 'a', 'f', '1']]) await other.ask(...words);
+  expect(await other.ask('EXEC')).toMatch(/^-ERR too large.*transaction=False/);
 });
 
 test('WATCH does not visit the keys that are already watched', async () => {
