@@ -1,7 +1,7 @@
 /** Reads the credentials that a command presents for the operator, and with which it verifies the nodes. */
 import { readFileSync } from 'node:fs';
 import { DcacheError, reasonOf } from '../base/errors.js';
-import { clientDialer, type ClientCredentials } from '../net/security/client-dialer.js';
+import { clientDialer, type ClientCredentials, IS_IMPORT } from '../net/security/client-dialer.js';
 import type { Dialer } from '../net/security/dialer.js';
 
 export interface CredentialFlags {
@@ -12,13 +12,20 @@ export interface CredentialFlags {
   readonly 'cluster-secret-file'?: string | undefined;
   readonly user?: string | undefined;
   readonly 'password-file'?: string | undefined;
+  /** Set by a command that has reserved the cluster for its import (I195). It is no flag. */
+  readonly isImport?: boolean | undefined;
 }
 
 /** Returns the credentials that the flags specify. Throws INVALID_ARGUMENT if a file cannot be read. */
 export function credentialsOf(flags: CredentialFlags): ClientCredentials {
   const { user } = flags;
   const password = flags['password-file'] === undefined ? process.env['DCACHE_PASSWORD'] : passwordIn(flags);
-  return { tls: tlsOf(flags), user, password: password === '' ? undefined : password };
+  return {
+    tls: tlsOf(flags),
+    user,
+    password: password === '' ? undefined : password,
+    ...(flags.isImport === true && { [IS_IMPORT]: true }),
+  };
 }
 
 /** Creates a dialer from the flags. Throws CONFIG_INVALID or INVALID_ARGUMENT. */

@@ -84,6 +84,7 @@ export class ControlEvents {
     for (const event of events) {
       if (event.type !== 'view') continue;
       this.deps.settings.onView(event.view);
+      this.deps.rpcServer.access.isImporting = this.deps.settings.isImporting;
       this.maybeShareMemory(event.view);
       this.deps.containment.onView(event.view);
     }

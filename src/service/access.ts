@@ -68,6 +68,8 @@ export class Access {
   isKnown: boolean;
   /** Whether there are known to be no users. */
   isOpen: boolean;
+  /** Whether an import has reserved the cluster, so that no other client may write (I195). The node sets it. */
+  isImporting = false;
   private readonly listeners = new Set<() => void>();
   private waiting = new Set<() => void>();
 
@@ -157,6 +159,10 @@ export class AuthContext {
   readonly address: string;
   /** The same, or null if the requests stay out of the slow log. */
   readonly slowLogAddress: string | null;
+  /** Whether the peer says that it is an import. That counts only for the admin role. */
+  isImport = false;
+  /** Whether the peer forwards requests, which the node that received them has admitted. */
+  isForwarder = false;
   private readonly access: Access;
   private readonly options: AuthContextOptions;
   private login: Login | undefined;
@@ -282,13 +288,16 @@ export class AuthContext {
   }
 
   /**
-   * Authorizes a request, and throws NOT_AUTHENTICATED or NOT_ALLOWED if it is refused. Do not call it while the client
-   * must wait.
+   * Authorizes a request, and throws NOT_AUTHENTICATED or NOT_ALLOWED if it is refused, or OVERLOADED for a write
+   * during an import. Do not call it while the client must wait.
    */
   check(request: KvRequest): void {
-    if (this.isUnrestricted()) return;
-    const refusal = refusalOf(this.known(), request);
+    const user = this.isUnrestricted() ? undefined : this.known();
+    const refusal = user && refusalOf(user, request);
     if (refusal !== undefined) throw refusal;
+    if (!this.access.isImporting || this.isForwarder || !mayChange(request)) return;
+    if (!this.isImport || (user !== undefined && !hasRole(user, 'admin')))
+      throw new DcacheError('OVERLOADED', IMPORTING_ERROR);
   }
 
   /** Returns the entries whose keys the client may see. Throws NOT_AUTHENTICATED if it is not logged in. */
@@ -318,6 +327,9 @@ export class AuthContext {
   }
 }
 
+const IMPORTING_ERROR =
+  'dcache migrate, restore or kv load is replaying a log, and other clients cannot write until it ends; ' +
+  'if it was killed, wait a minute or run `dcache cluster config pause-expiry no`';
 const NO_USERS_ERROR =
   'this port listens beyond loopback, so it requires authentication, but there are no users yet: create one with ' +
   '`dcache user set NAME --role admin` and the --cluster-secret-file or certificate of the nodes, or start them with --insecure';

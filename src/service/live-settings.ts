@@ -29,6 +29,8 @@ export function isLiveSetting(name: string): name is LiveSetting {
  */
 export const LEASE_MS = { 'use-memory-slack': 5_000, 'pause-expiry': 60_000 } as const;
 export type LeasedSetting = keyof typeof LEASE_MS;
+/** While a holder with this prefix leases `pause-expiry`, only imports may write (I195). */
+export const IMPORT_HOLDER = 'import-';
 
 /** New values by name. An empty value resets the setting to each node's own. */
 export type SettingChanges = Readonly<Record<string, string>>;

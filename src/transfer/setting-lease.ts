@@ -13,11 +13,12 @@ export class SettingLease {
   private readonly connection: Connection;
   /** The given nodes may fail meanwhile, so it includes all others. */
   private readonly endpoints: string[];
-  private readonly holder = randomUUID();
+  private readonly holder: string;
   private timer: NodeJS.Timeout | undefined;
   private renewal: Promise<void> | undefined;
 
-  constructor(name: LeasedSetting, connection: Connection, { nodes }: ClusterReport) {
+  constructor(name: LeasedSetting, connection: Connection, { nodes }: ClusterReport, holderPrefix = '') {
+    this.holder = holderPrefix + randomUUID();
     this.name = name;
     this.connection = connection;
     this.endpoints = [

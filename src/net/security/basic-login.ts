@@ -2,6 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { AuthContext, type Access, type Identity } from '../../service/access.js';
+import { IMPORT_SCHEME } from './dialer.js';
 
 export interface BasicCall {
   readonly authorization: string | undefined;
@@ -15,9 +16,11 @@ export interface BasicCall {
  */
 export function authContextWith(
   access: Access,
-  { authorization, identity, from }: BasicCall,
+  { authorization: header, identity, from }: BasicCall,
 ): AuthContext | Promise<AuthContext> {
   const authContext = new AuthContext(access, { identity, from });
+  authContext.isImport = header?.startsWith(IMPORT_SCHEME) === true;
+  const authorization = authContext.isImport ? header?.slice(IMPORT_SCHEME.length).trim() || undefined : header;
   const admit = (): AuthContext => {
     authContext.checkPort();
     return authContext;

@@ -2,7 +2,7 @@
 import type { ConnectionOptions } from 'node:tls';
 import { DcacheError } from '../../base/errors.js';
 import { deriveKey } from './cluster-secret.js';
-import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
+import { IMPORT_SCHEME, PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 
 /** The PEM text or bytes of a file, not its path. */
 export type Pem = string | Uint8Array;
@@ -19,7 +19,11 @@ export interface TlsOptions {
   readonly clusterSecret?: string | undefined;
 }
 
+/** Marks the credentials of an import. It is a symbol, because the library has no such option. */
+export const IS_IMPORT = Symbol('isImport');
+
 export interface ClientCredentials {
+  readonly [IS_IMPORT]?: boolean | undefined;
   readonly tls?: TlsOptions | boolean | undefined;
   /** The user name. It is `default` if there is a password but no name. */
   readonly user?: string | undefined;
@@ -27,10 +31,24 @@ export interface ClientCredentials {
 }
 
 /** Creates the dialer for a client's credentials. Throws CONFIG_INVALID if they cannot be used. */
-export function clientDialer({ tls, user, password }: ClientCredentials): Dialer {
+export function clientDialer(credentials: ClientCredentials): Dialer {
+  const { tls } = credentials;
   const transport = tls === undefined || tls === false ? PLAIN : new TlsDialer(tlsOptions(tls === true ? {} : tls));
+  const words = [...(credentials[IS_IMPORT] === true ? [IMPORT_SCHEME] : []), ...basicLogin(credentials)];
+  if (words.length === 0) return transport;
+  return {
+    connect: (options) => transport.connect(options),
+    secure: (socket, host, port, protocols) => transport.secure(socket, host, port, protocols),
+    get certificateProblem() {
+      return transport.certificateProblem;
+    },
+    callHeaders: { authorization: words.join(' ') },
+  };
+}
+
+function basicLogin({ user, password }: ClientCredentials): readonly string[] {
   if (password === undefined) {
-    if (user === undefined) return transport;
+    if (user === undefined) return [];
     throw new DcacheError(
       'CONFIG_INVALID',
       `the user "${user}" has no password: give both, or a certificate with that name`,
@@ -38,15 +56,7 @@ export function clientDialer({ tls, user, password }: ClientCredentials): Dialer
   }
   const name = user ?? 'default';
   if (name.includes(':')) throw new DcacheError('CONFIG_INVALID', `the user name "${name}" contains a colon`);
-  const word = Buffer.from(`${name}:${password}`).toString('base64');
-  return {
-    connect: (options) => transport.connect(options),
-    secure: (socket, host, port, protocols) => transport.secure(socket, host, port, protocols),
-    get certificateProblem() {
-      return transport.certificateProblem;
-    },
-    callHeaders: { authorization: `Basic ${word}` },
-  };
+  return ['Basic', Buffer.from(`${name}:${password}`).toString('base64')];
 }
 
 export function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): () => ConnectionOptions {

@@ -134,3 +134,6 @@ export function withSecret(secret: Buffer): ConnectionOptions {
     checkServerIdentity: () => new Error('it does not know the cluster secret'),
   };
 }
+
+/** Precedes the credentials of an import, if it has any, in the authorization header, which every protocol carries (I195). */
+export const IMPORT_SCHEME = 'Import';

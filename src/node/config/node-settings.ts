@@ -30,7 +30,7 @@ import { SLOW_MS } from '../../service/reports/activity/slow-requests.js';
 import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.js';
 import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig, RAFT_LIMIT_REASON } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
-import { planLeases } from './setting-leases.js';
+import { isImportLease, planLeases } from './setting-leases.js';
 
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
@@ -81,6 +81,8 @@ export class NodeSettings implements LiveSettings {
   minReplicas = 0;
   /** The time at which `pause-expiry` was switched on, in ms since 1970. Read-only for other classes. */
   pausedSinceMs: number | undefined;
+  /** Whether an import has reserved the cluster (I195). Read-only for other classes. */
+  isImporting = false;
   private readonly memory: LiveMemoryRules;
   private readonly compressionRules: CompressionRules & { isOn: boolean };
   private isCompressionDefault = false;
@@ -169,6 +171,7 @@ export class NodeSettings implements LiveSettings {
       const name = key.slice(PREFIX.length);
       if (key.startsWith(PREFIX) && isLiveSetting(name)) overrides[name] = value;
     }
+    this.isImporting = entries.some(isImportLease);
     const protection = overrides['protect-collections'];
     this.memory.evictsCollections = protection === undefined ? this.evictsCollectionsByDefault : protection === 'no';
     const wasLimitSet = overrides.maxmemory !== undefined || entries.some(([key]) => key === LIMIT_WAS_SET);

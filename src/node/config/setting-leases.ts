@@ -10,7 +10,7 @@
 import { randomUUID } from 'node:crypto';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
-import { LEASE_MS } from '../../service/live-settings.js';
+import { IMPORT_HOLDER, LEASE_MS } from '../../service/live-settings.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
 
 type Entries = ReadonlyMap<string, string>;
@@ -24,6 +24,10 @@ interface LeasePlan {
 const keyOf = (name: string, holder = ''): string => `lease:${name}:${holder}`;
 const leasesOf = (name: string, entries: Entries): RegistryEntry[] =>
   [...entries].filter(([key]) => key.startsWith(keyOf(name)));
+
+export function isImportLease([key]: RegistryEntry): boolean {
+  return key.startsWith(keyOf('pause-expiry', IMPORT_HOLDER));
+}
 
 /** Returns what it means to give a setting this text, which is a value, or an action with its holder. */
 export function planLeases(name: string, text: string, entries: Entries): LeasePlan {

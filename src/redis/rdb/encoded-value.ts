@@ -9,6 +9,7 @@ import type { PacedFields } from '../../core/types/fields.js';
 import type { Scratch } from '../scratch/scratch.js';
 import { type CollectionCodec, dataTypeOf, RDB_CODECS, type StringCodec } from './codecs.js';
 import { HeadReader } from './decode-collections.js';
+import { isExpiringHash } from './dump-expiring-hashes.js';
 import type { DecodeOptions } from './dump-streams.js';
 import { badFormat, DumpReader } from './dump-strings.js';
 
@@ -60,6 +61,10 @@ export class EncodedValue {
   /** Whether the value can still be decoded after its reader has moved on. */
   get isInMemory(): boolean {
     return Buffer.isBuffer(this.deps.body) && this.deps.fieldExpiry === undefined;
+  }
+
+  get hasExpiringFields(): boolean {
+    return this.deps.fieldExpiry !== undefined || isExpiringHash(this.deps.type);
   }
 
   /** The length of a string. */

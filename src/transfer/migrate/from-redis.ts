@@ -62,14 +62,15 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
       tempDir,
       cutOver: follows ? cutOver.signal : undefined,
       isResync: hasWritten,
-      async prepare() {
-        if (follows && !hasWritten) {
-          const { connections } = source.primaries;
-          await checkFollowable(connections);
-          for (const warning of await Promise.all(connections.map(replicaCountWarning)))
-            if (warning !== undefined) host.note(warning);
-        }
-        await prepareTarget(connection, hasWritten && mode === 'empty' ? 'replace' : mode);
+      async checkSource() {
+        if (!follows || hasWritten) return;
+        const { connections } = source.primaries;
+        await checkFollowable(connections);
+        for (const warning of await Promise.all(connections.map(replicaCountWarning)))
+          if (warning !== undefined) host.note(warning);
+      },
+      async prepare(writer) {
+        await prepareTarget(writer, hasWritten && mode === 'empty' ? 'replace' : mode);
         hasWritten = true;
       },
       onStatus: (status) => options.onStatus(status, attempt.leftOut),

@@ -14,7 +14,6 @@ import { hasArity } from '../../redis/definition/command.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import { extractKeys } from '../../redis/spec/key-arguments.js';
 import type { RedisCall } from '../redis-source/connection.js';
-import { type MapExpiry, rewriteExpiry } from './rewrite-expiry.js';
 import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
 import type { WriterRules } from './server-rules.js';
 import { ANY_NODE, isTransient, Target } from './target.js';
@@ -35,8 +34,6 @@ export interface Write {
 
 export interface ReplayerDeps {
   readonly target: Target;
-  /** See `ReplayExpiry`. */
-  readonly shift?: MapExpiry | undefined;
   readonly leftOut: OmissionReport;
   /** The only database that is copied, into database 0. */
   readonly onlyDatabase: number | undefined;
@@ -67,7 +64,7 @@ export class Replayer {
   }
 
   /** Returns a replayer for a file, whose keys cannot be fetched again after a failure. */
-  static forFile(target: Target, leftOut: OmissionReport, shift?: MapExpiry, rules?: WriterRules): Replayer {
+  static forFile(target: Target, leftOut: OmissionReport, rules?: WriterRules): Replayer {
     const onReply: ReplayerDeps['onReply'] = (write, reply) => {
       if (isTransient(reply)) {
         const problem = `the cluster failed during the replay (${reply.message})`;
@@ -79,7 +76,7 @@ export class Replayer {
       if (reply instanceof Error) reportFailed(leftOut, write, reply);
       else rules?.onReply(write.args, reply);
     };
-    return new Replayer({ target, shift, leftOut, onlyDatabase: undefined, onReply });
+    return new Replayer({ target, leftOut, onlyDatabase: undefined, onReply });
   }
 
   /** Returns the `endOffset` of the last command that has been applied. */
@@ -168,13 +165,11 @@ export class Replayer {
 
   /** Returns the reply to each write. */
   private async sendTo(nodeId: string, writes: readonly Write[]): Promise<readonly unknown[]> {
-    const { target, shift } = this.deps;
-    const nowMs = Date.now();
+    const { target } = this.deps;
     const redisCalls: RedisCall[] = [];
     const targets = writes.map(({ database, args }, i) => {
       if (database !== writes[i - 1]?.database) redisCalls.push(['select', this.targetOf(database) ?? 0]);
-      const form = toClientCommand(args);
-      return redisCalls.push(redisCallOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
+      return redisCalls.push(redisCallOf(toClientCommand(args))) - 1;
     });
     const replies = await target.send(redisCalls, nodeId);
     const unselected = replies.find((reply, i) => redisCalls[i]?.[0] === 'select' && reply instanceof Error);

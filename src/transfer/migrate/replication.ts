@@ -9,7 +9,7 @@ import { ImportPacer } from '../records/import-pacer.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';
 import { type Shard, slotLayoutOf, type Topology } from '../redis-source/topology.js';
 import { loadRdb } from '../restore/load-rdb.js';
-import { ExpiryResumed, type ReplayExpiry, suspendExpiry } from './replay-expiry.js';
+import { ExclusiveImport, ExpiryResumed } from './exclusive-import.js';
 import { ReplicaLink, ResyncNeeded } from './replica-link.js';
 import { CAUGHT_UP_MS, ShardFollower } from './shard-follower.js';
 import { isTransient, Target } from './target.js';
@@ -39,7 +39,9 @@ export interface ReplicationDeps {
   /** Whether an earlier attempt has written to the cluster. */
   readonly isResync: boolean;
   /** Is called once all primaries have accepted the replica. */
-  readonly prepare: () => Promise<void>;
+  readonly checkSource: () => Promise<void>;
+  /** Is called before the first write, with a connection that may write. */
+  readonly prepare: (connection: Connection) => Promise<void>;
   readonly onStatus: (status: Status) => void;
   readonly host: TransferHost;
 }
@@ -57,7 +59,7 @@ export class Replication {
   private links: readonly ReplicaLink[] = [];
   private followers: readonly ShardFollower[] = [];
   private target: Target | undefined;
-  private expiry: ReplayExpiry | undefined;
+  private exclusive: ExclusiveImport | undefined;
 
   constructor(deps: ReplicationDeps) {
     this.deps = deps;
@@ -76,11 +78,11 @@ export class Replication {
   async run(): Promise<void> {
     try {
       await this.copyAndDetach();
-      await this.expiry?.resume();
+      await this.exclusive?.resume();
     } catch (error) {
       throw error instanceof ExpiryResumed ? new ResyncNeeded(error.message, { cause: error }) : error;
     } finally {
-      await this.expiry?.close();
+      await this.exclusive?.close();
       this.target?.close();
     }
   }
@@ -101,7 +103,7 @@ export class Replication {
   }
 
   private async copy(): Promise<void> {
-    const { connection, topology, tempDir, cutOver, host, onStatus } = this.deps;
+    const { topology, tempDir, cutOver, host, onStatus } = this.deps;
     const {
       timeoutMs,
       address: { database: onlyDatabase },
@@ -110,16 +112,19 @@ export class Replication {
       leftOut,
       shutdown: { signal },
     } = this;
-    const target = (this.target = cutOver && (await Target.open(connection)));
+    // Following needs the Redis port, and the source should not fork in vain.
+    if (cutOver !== undefined) (await Target.open(this.deps.connection)).close();
     this.shards = await topology.shards();
     this.links = this.shards.map(({ address }, i) => {
       const locate = async (): Promise<RedisAddress> => (await this.currentShards())[i]?.address ?? address;
       return new ReplicaLink(address, { timeoutMs, tempDir, signal, locate, onNote: host.note });
     });
     await Promise.all(this.links.map(async (link) => this.start((await link.attach())(cutOver !== undefined))));
-    await this.deps.prepare();
-    const expiry = (this.expiry = target && (await suspendExpiry({ connection, target, leftOut, host })));
-    const shift = expiry?.shift;
+    await this.deps.checkSource();
+    const exclusive = (this.exclusive = cutOver && (await ExclusiveImport.begin(this.deps.connection, host)));
+    const { connection } = exclusive ?? this.deps;
+    const target = (this.target = exclusive && (await Target.open(connection)));
+    await this.deps.prepare(connection);
     // The deletion of a library may have been missed.
     if (this.deps.isResync) await target?.ask(0, [['call', 'FUNCTION', 'FLUSH']]);
     const pacer = await ImportPacer.open(connection, host);
@@ -136,8 +141,7 @@ export class Replication {
         pacer,
         scratch: scratchIn(tempDir),
         onProgress,
-        mapExpiry: shift,
-        keepsExpired: expiry !== undefined,
+        keepsExpired: exclusive !== undefined,
         onlyDatabase,
       };
       const { loaded, aux } = await loadRdb(link.snapshot[Symbol.asyncIterator](), options);
@@ -145,14 +149,14 @@ export class Replication {
       this.loadedKeys[i] = loaded;
       databases.push(Math.max(0, Number(aux.get('repl-stream-db') ?? 0)));
     }
-    if (cutOver !== undefined && target !== undefined && expiry !== undefined) {
+    if (cutOver !== undefined && target !== undefined && exclusive !== undefined) {
       const hasSiblings = this.links.length > 1;
       this.followers = this.links.map(
-        (link) => new ShardFollower({ link, target, shift, leftOut, onlyDatabase, timeoutMs, hasSiblings }),
+        (link) => new ShardFollower({ link, target, leftOut, onlyDatabase, timeoutMs, hasSiblings }),
       );
       for (const [i, follower] of this.followers.entries()) this.start(follower.run(databases[i] ?? 0));
       this.start(this.watchTopology());
-      this.start(this.watchExpiry(expiry));
+      this.start(this.watchExpiry(exclusive));
       await this.follow(cutOver);
     }
     const shards = await this.currentShards();
@@ -219,10 +223,10 @@ export class Replication {
   }
 
   /** The operator should learn before the cut-over that the copy must be repeated. */
-  private async watchExpiry(expiry: ReplayExpiry): Promise<void> {
+  private async watchExpiry(exclusive: ExclusiveImport): Promise<void> {
     for (;;) {
       await sleep(TOPOLOGY_MS, undefined, { signal: this.shutdown.signal });
-      await expiry.check();
+      await exclusive.check();
     }
   }
 

@@ -137,14 +137,10 @@ export class ShardFollower {
   }
 
   private async install(copies: readonly KeyCopy[]): Promise<void> {
-    const { target, leftOut, shift } = this.deps;
+    const { target, leftOut } = this.deps;
     for (const database of new Set(copies.map((copy) => copy.database))) {
       const targetDatabase = this.replayer.targetOf(database);
-      const some = copies
-        .filter((copy) => copy.database === database)
-        .map((copy) =>
-          shift && copy.expiresAtMs > 0 ? { ...copy, expiresAtMs: shift(copy.expiresAtMs, false) } : copy,
-        );
+      const some = copies.filter((copy) => copy.database === database);
       if (targetDatabase !== undefined)
         await target.exclusively(() => installCopies(target, targetDatabase, some, leftOut));
     }

@@ -113,7 +113,10 @@ export class Target {
       try {
         connection = await this.dial(address.host, address.port);
         // A loopback address may lead to another server than the one that reported it.
-        if ((await connection.info('server')).get('dcache_cluster') === clusterId) return connection;
+        if ((await connection.info('server')).get('dcache_cluster') === clusterId) {
+          if (this.flags.isImport === true) await connection.sendOne(['client', 'IMPORT-SOURCE', 'ON']);
+          return connection;
+        }
         problem = `${redisAddress} does not identify itself as a node of this cluster`;
       } catch (error) {
         problem = asDcacheError(error).message;

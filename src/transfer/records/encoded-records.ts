@@ -22,7 +22,6 @@ export interface ContentOptions {
   readonly key: Buffer;
   readonly name: Buffer;
   readonly leftOut: OmissionReport;
-  readonly mapFieldExpiry?: ((atMs: number) => number) | undefined;
 }
 
 export type Content = Pick<KvRecord, 'value' | 'fields' | 'of' | 'as' | 'large'>;
@@ -58,7 +57,7 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
   if (decoded !== undefined || mayExceedLimit(value, key)) {
     let count = 0;
-    for (const field of fieldsOf(value, options)) {
+    for (const field of value.fields()) {
       if (++count % ITEMS_PER_SLICE === 0) yield;
       if (field === undefined) yield;
       else if (fieldBytes(field) > max) return refuse('an element', fieldBytes(field), max);
@@ -71,16 +70,10 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     hasReported = true;
   };
   function* fields(): PacedFields {
-    yield* fieldsOf(value, options);
+    yield* value.fields();
     reportChanges();
   }
   if (decoded === undefined) return { value: NO_VALUE, large: { fields }, ...of };
   reportChanges();
   return { value: NO_VALUE, fields: decoded, ...of };
-}
-
-function* fieldsOf(value: EncodedValue, { mapFieldExpiry }: ContentOptions): PacedFields {
-  if (mapFieldExpiry === undefined) return yield* value.fields();
-  for (const field of value.fields())
-    yield field?.expiresAtMs === undefined ? field : { ...field, expiresAtMs: mapFieldExpiry(field.expiresAtMs) };
 }

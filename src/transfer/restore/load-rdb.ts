@@ -157,18 +157,17 @@ export function storableOf(
 /** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
 export function* recordOf(
   entry: RdbKey,
-  options: Pick<LoadOptions, 'leftOut' | 'mapExpiry' | 'onlyDatabase'>,
+  options: Pick<LoadOptions, 'leftOut' | 'onlyDatabase'>,
 ): Paced<KvRecord | undefined> {
-  const { leftOut, mapExpiry } = options;
+  const { leftOut } = options;
   const { name, expiresAtMs } = entry;
   const storable = storableOf(entry, options);
   if (storable === undefined) return undefined;
   const { key, value } = storable;
-  const mapFieldExpiry = mapExpiry && ((atMs: number): number => mapExpiry(atMs, true));
-  const content = yield* contentOf(value, { key, name, leftOut, mapFieldExpiry });
+  const content = yield* contentOf(value, { key, name, leftOut });
   if (content === undefined) return undefined;
   if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
 
   if (expiresAtMs === undefined) return { key, ttlMs: undefined, ...content };
-  return { key, ttlMs: undefined, endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs, ...content };
+  return { key, ttlMs: undefined, endsAtMs: expiresAtMs, ...content };
 }

@@ -3,7 +3,6 @@ import type { ClientRequests } from '../../client/hashes.js';
 import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../protocol/requests.js';
 import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { ShortString } from '../../redis/rdb/short-strings.js';
-import type { MapExpiry } from '../migrate/rewrite-expiry.js';
 import { type BulkOptions, BulkPacker } from '../records/bulk-packer.js';
 import { BATCH_BYTES } from '../records/read-records.js';
 import type { KvRecord } from '../records/record.js';
@@ -16,8 +15,6 @@ export interface PackOptions extends Pick<WriterOptions, 'ttlMs' | 'keepsExpired
   readonly pacer: BulkOptions;
   /** Loads only this database, into database 0. */
   readonly onlyDatabase?: number | undefined;
-  /** Applied to the expiry times of keys and fields before they are compared with the clock. */
-  readonly mapExpiry?: MapExpiry | undefined;
 }
 
 export class StringPacker {
@@ -49,14 +46,13 @@ export class StringPacker {
 
   /** Returns false for a key that must become a record, be it only to be counted as expired or left out. */
   readonly tryAdd = (string: ShortString): boolean => {
-    const { onlyDatabase, mapExpiry } = this.options;
+    const { onlyDatabase } = this.options;
     const { database, expiresAtMs } = string;
     if (!this.isOpen) return false;
     if (onlyDatabase !== undefined && database !== onlyDatabase) return false;
     if (expiresAtMs < Infinity) {
-      const endsAtMs = mapExpiry?.(expiresAtMs, false) ?? expiresAtMs;
-      if (endsAtMs <= this.nowMs) return false;
-      this.until.atMs = Math.min(Math.floor(endsAtMs), MAX_48_BITS);
+      if (expiresAtMs <= this.nowMs) return false;
+      this.until.atMs = Math.min(Math.floor(expiresAtMs), MAX_48_BITS);
     }
     if (onlyDatabase === undefined) string.moveTo(database);
     this.packer.add(string, expiresAtMs < Infinity ? this.until : this.defaultLifetime);

@@ -4,6 +4,9 @@
  * The commands of an AOF assume an empty server: replaying INCR or RPUSH on an existing key gives a wrong value. In a
  * cluster that has keys, an extra pass therefore deletes the keys that the commands name. That also makes the whole
  * load repeatable, which is how it survives a failover, since a single command cannot be sent twice.
+ *
+ * A replay that depends on a pause of expiry, or changes whole databases, would affect other keys. It is refused if the
+ * cluster has any, and keeps other clients from writing meanwhile (I195).
  */
 import type { Connection } from '../../admin/connection.js';
 import { withClient } from '../../admin/with-client.js';
@@ -19,14 +22,15 @@ import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
 import { allPartsOf, FileKeys } from '../estimate/file-sample.js';
 import type { SampledKey } from '../estimate/sample.js';
+import { ExclusiveImport } from '../migrate/exclusive-import.js';
 import { isFraming, wordAt } from '../migrate/log-forms.js';
-import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
 import { keysOf, Replayer } from '../migrate/replayer.js';
 import { WriterRules } from '../migrate/server-rules.js';
 import { Target } from '../migrate/target.js';
 import { ImportPacer } from '../records/import-pacer.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
 import { checkFit, limitedNodes, commandBytesOf } from './check-fit.js';
+import { ExpiryHorizon } from './expiry-horizon.js';
 import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
 import { awaitReleases, mayUseSlack, withSlack } from './make-room.js';
@@ -35,6 +39,11 @@ import { type Input, isAof, sizeOf, visitFiles, type Visitor, withCopy } from '.
 import type { TransferHost } from '../host.js';
 
 const MAX_REPLAYS = 3;
+/** A replay counts as at least this fast, apart from a fixed time for failovers. */
+const MIN_BYTES_PER_MS = 100;
+const REPLAY_MARGIN_MS = 600_000;
+/** The nodes' clocks may be ahead by this much. */
+const CLOCK_MARGIN_MS = 60_000;
 const DATABASE_COMMANDS: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
 
 export interface RestoreOptions {
@@ -85,17 +94,15 @@ async function restoreInto(
   if (mode === 'empty') await prepareTarget(connection, mode);
   const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
   const forecast = deletesKeys ? new OmissionForecast() : undefined;
-  const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys, forecast) : {};
+  const horizon = hasCommands ? new ExpiryHorizon(Date.now()) : undefined;
+  const { databaseCommand, commandBytes = 0 } = isSeekable
+    ? await validate(input, options, fileKeys, forecast, horizon)
+    : {};
   if (forecast !== undefined) refuseOmissions(forecast.leftOut, allowed, host);
   const sample = fileKeys?.sample.weighted() ?? [];
+  const reason = horizon && exclusiveReason(input, databaseCommand, horizon);
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
-  if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
-    const reason = isSeekable ? `contains ${databaseCommand}` : 'can be read only once';
-    throw new DcacheError(
-      'INVALID_ARGUMENT',
-      `${input.name} is an AOF that ${reason}, so it cannot be merged with the cluster's keys; load it into an empty cluster, or use dcache restore --replace`,
-    );
-  }
+  if (isMerged && reason !== undefined) throw cannotMerge(input, reason);
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
   let pacer = await ImportPacer.open(connection, host);
@@ -108,18 +115,16 @@ async function restoreInto(
       commandBytes,
       whole: { bytes: sizeOf(input.files) ?? 0, read },
     });
-    await prepareTarget(connection, mode);
   }
-  if (needsRoom && cluster.mode === 'ecc') await awaitReleases(connection);
-  const write = async (): Promise<Restored> => {
+  const write = async (writer: RestoreOptions): Promise<Restored> => {
     for (let attempt = 1; ; attempt++) {
       const attemptOmissions = new OmissionReport();
       try {
-        if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
-        else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
+        if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(writer.connection, 'replace');
+        else if (attempt > 1 || isMerged) await deleteNamedKeys(input, writer);
         if (attempt > 1) pacer = await ImportPacer.open(connection, host);
         await pacer.beforeInput(sample);
-        const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
+        const restored = await (hasCommands ? replay : load)(input, { ...writer, pacer, leftOut: attemptOmissions });
         leftOut.addAll(attemptOmissions);
         return restored;
       } catch (error) {
@@ -127,7 +132,45 @@ async function restoreInto(
       }
     }
   };
-  return usesSlack ? withSlack(connection, cluster, host, write) : write();
+  const exclusive = reason === undefined ? undefined : await ExclusiveImport.begin(connection, host);
+  try {
+    const writer = { ...options, connection: exclusive?.connection ?? connection };
+    if (mode === 'replace') await prepareTarget(writer.connection, mode);
+    // Another client may have written since the first count.
+    else if (reason !== undefined && (await countKeys(connection)) > 0) throw cannotMerge(input, reason);
+    if (needsRoom && cluster.mode === 'ecc') await awaitReleases(connection);
+    const restored = await (usesSlack ? withSlack(connection, cluster, host, () => write(writer)) : write(writer));
+    if (exclusive !== undefined) await exclusive.resume();
+    else if (Date.now() + CLOCK_MARGIN_MS > (horizon?.untilMs ?? Infinity))
+      throw new DcacheError(
+        'OUTCOME_UNKNOWN',
+        'the replay took so long that its keys may have expired early; repeat it',
+      );
+    return restored;
+  } finally {
+    await exclusive?.close();
+  }
+}
+
+/** Returns why an AOF needs the cluster for itself, if it does. */
+function exclusiveReason(
+  { files }: Input,
+  databaseCommand: string | undefined,
+  { untilMs }: ExpiryHorizon,
+): string | undefined {
+  const bytes = sizeOf(files);
+  if (bytes === undefined) return 'can be read only once';
+  if (databaseCommand !== undefined) return `contains ${databaseCommand}`;
+  if (untilMs > Date.now() + REPLAY_MARGIN_MS + bytes / MIN_BYTES_PER_MS) return undefined;
+  return 'may use keys that expire before its replay ends';
+}
+
+function cannotMerge({ name }: Input, reason: string): DcacheError {
+  return new DcacheError(
+    'INVALID_ARGUMENT',
+    `${name} is an AOF that ${reason}, so it cannot be merged with the cluster's keys; load an RDB file of its server, ` +
+      'load it into an empty cluster, or use dcache restore --replace',
+  );
 }
 
 const readRdb =
@@ -154,6 +197,7 @@ async function validate(
   { allowed, host, scratch }: RestoreOptions,
   keys: FileKeys | undefined,
   forecast: OmissionForecast | undefined,
+  horizon: ExpiryHorizon | undefined,
 ): Promise<{ readonly databaseCommand: string | undefined; readonly commandBytes: number }> {
   let commandBytes = 0;
   const progress = await host.startProgress(sizeOf(files), 'bytes');
@@ -166,9 +210,11 @@ async function validate(
           if (forecast !== undefined) forecast.onEntry(entry);
           else if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
           if (entry.type === 'key') keys?.add(entry, Date.now());
+          horizon?.onEntry(entry);
         },
         (position) => progress.update(position, 'validating'),
         (string) => {
+          horizon?.onString(string);
           keys?.addString(string);
           return true;
         },
@@ -177,6 +223,7 @@ async function validate(
       onCommands: (commands, position) => {
         for (const { args } of commands) commandBytes += commandBytesOf(args);
         for (const command of commands) forecast?.onCommand(command);
+        for (const { args } of commands) horizon?.onCommand(args);
         found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => DATABASE_COMMANDS.has(name));
         progress.update(position, 'validating');
       },
@@ -244,16 +291,10 @@ function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptio
 }
 
 async function replay(input: Input, options: PacedOptions): Promise<Restored> {
-  const { connection, host, leftOut } = options;
-  const target = await Target.open(connection);
-  let expiry: ReplayExpiry | undefined;
+  const target = await Target.open(options.connection);
   try {
-    expiry = await suspendExpiry({ connection, target, leftOut, host });
-    const restored = await load(input, options, target, expiry);
-    await expiry.resume();
-    return restored;
+    return await load(input, options, target);
   } finally {
-    await expiry?.close();
     target.close();
   }
 }
@@ -262,11 +303,10 @@ async function load(
   { files }: Input,
   { connection, mode, leftOut, ttlMs, host, scratch, pacer }: PacedOptions,
   target?: Target,
-  expiry?: ReplayExpiry,
 ): Promise<Restored> {
   const restored: Restored = { loaded: 0, expired: 0, commands: 0 };
   const rules = new WriterRules(leftOut);
-  const replayer = target && Replayer.forFile(target, leftOut, expiry?.shift, rules);
+  const replayer = target && Replayer.forFile(target, leftOut, rules);
   const ofFile = new FileLibraries();
   const progress = await host.startProgress(sizeOf(files), 'bytes');
   try {
@@ -283,8 +323,7 @@ async function load(
           maxSetBytes: mode === 'merge' ? undefined : pacer.maxWindowBytes,
           isKnownToFit: mode === 'replace',
           ttlMs,
-          mapExpiry: expiry?.shift,
-          keepsExpired: expiry !== undefined,
+          keepsExpired: connection.isImport,
           onProgress,
         });
         restored.loaded += loaded;

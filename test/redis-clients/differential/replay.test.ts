@@ -152,7 +152,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await (await follow(source)).kill();
     expect(await dcache('cluster', 'status')).toMatch(/expiry has been paused since[^]*pause-expiry\s+no/);
     const child = await follow(source);
-    expect(child.stderr).toContain('No key in the cluster expires');
+    expect(child.stderr).toContain('none of its keys expires');
     await dcache('cluster', 'config', 'pause-expiry', 'no');
     await until('it is in sync again', () => /ended the pause[^]*in sync/.test(child.stderr));
     await cutOver(child);

@@ -1,13 +1,11 @@
 /** Restores files, some of which real servers write, into one cluster. A server that is not installed is skipped. */
 import { spawnSync } from 'node:child_process';
-import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
+import { createWriteStream, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { withClient } from '../../../src/admin/with-client.js';
 import { OmissionReport } from '../../../src/base/omission-report.js';
 import { slotOf } from '../../../src/base/slots.js';
-import { ShiftedExpiry } from '../../../src/transfer/migrate/shifted-expiry.js';
-import { Replayer } from '../../../src/transfer/migrate/replayer.js';
 import { Target } from '../../../src/transfer/migrate/target.js';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -231,29 +229,28 @@ const OVERDUE = [
   `hpexpireat h ${LATER_MS} lt fields 1 b`,
 ];
 
-test.each([
-  ['paused', () => expectExit(0, ['restore', fileOf(aofOf(...OVERDUE))])],
-  ['shifted, as without the admin role', () => replayShifted(OVERDUE)],
-])('overdue keys can be read, and times keep their order, if expiry is %s', async (_, replay) => {
-  await replay();
+test('overdue keys can be read, and times keep their order', async () => {
+  await expectExit(0, ['restore', fileOf(aofOf(...OVERDUE))]);
   expect((await target.keys('*')).sort()).toEqual(['h', 'kept', 'never']);
   expect(await run(target, ['hpexpiretime h fields 3 a b c'])).toEqual([[2 * LATER_MS, LATER_MS, -2]]);
 });
 
-async function replayShifted(lines: readonly string[]): Promise<void> {
-  const [port, omissions] = [
-    await Target.open({ endpoints: cluster.endpoints.join(','), timeout: '10s' }),
-    new OmissionReport(),
-  ];
-  onTestFinished(() => port.close());
-  const expiry = new ShiftedExpiry(port, omissions);
-  const commands = lines.map((line) => ({ args: line.split(' ').map((word) => Buffer.from(word)), endOffset: 0 }));
-  await Replayer.forFile(port, omissions, expiry.shift).apply(commands);
-  await expiry.resume();
-}
+test('an AOF is merged only if it needs no pause of expiry', async () => {
+  await target.set('lock', 'held');
+  const refusal = await expectExit(2, ['kv', 'load', fileOf(aofOf(...OVERDUE))]);
+  expect(refusal).toContain('load an RDB file');
+  expect(await target.keys('*')).toEqual(['lock']);
+  const lines = ['set gone 1 pxat 1000', 'del gone', 'incr gone', `set n 1 pxat ${LATER_MS}`, 'incr n'];
+  expect(await expectExit(0, ['kv', 'load', fileOf(aofOf(...lines))])).not.toContain('expires');
+  expect([await target.mget('lock', 'gone', 'n'), await target.pexpiretime('n')]).toEqual([
+    ['held', '1', '2'],
+    LATER_MS,
+  ]);
+});
 
-test('an interrupted replay resumes expiry before it exits', async () => {
+async function startReplay(): Promise<Child> {
   const pipe = join(cluster.folder, 'pipe');
+  rmSync(pipe, { force: true });
   spawnSync('mkfifo', [pipe]);
   const args = [DCACHE, 'restore', pipe, '--endpoints', cluster.endpoints.join(',')];
   const child = new Child('restore', args, { cwd: cluster.folder });
@@ -261,9 +258,24 @@ test('an interrupted replay resumes expiry before it exits', async () => {
   onTestFinished(async () => void (input.destroy(), await child.kill()));
   input.write(aofOf(`set overdue ${'v'.repeat(1_000)} pxat 1000`));
   await expect.poll(() => target.exists('overdue'), POLL_OFTEN).toBe(1);
+  return child;
+}
+
+test('an interrupted replay resumes expiry before it exits', async () => {
+  const child = await startReplay();
   child.signal('SIGTERM');
   await child.exited;
   expect(await target.exists('overdue')).toBe(0);
+});
+
+test('no other client writes while a replay pauses expiry, even after the command was killed', async () => {
+  await (await startReplay()).kill();
+  await expect(target.set('lock', 'held', 'PX', 100)).rejects.toThrow(/^LOADING .*pause-expiry no/);
+  await expect(target.eval("redis.call('set', 'lock', 1, 'px', 100)", 0)).rejects.toThrow('replaying a log');
+  expect(await expectExit(3, ['kv', 'set', 'lock', 'held', '--timeout', '200ms'])).toContain('replaying a log');
+  expect(await target.keys('*')).toEqual(['overdue']);
+  await target.config('SET', 'pause-expiry', 'no');
+  expect([await target.set('lock', 'held'), await target.exists('overdue')]).toEqual(['OK', 0]);
 });
 
 test('a merged AOF neither builds on existing keys nor flushes them', async () => {

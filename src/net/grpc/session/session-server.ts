@@ -202,6 +202,7 @@ export class SessionServer {
       if (forwarded && !this.deps.authContext.mayForward)
         throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
       this.deps.authContext.checkConnection(forwarded);
+      this.deps.authContext.isForwarder ||= forwarded;
       const request = readEnvelope(envelope);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
       else if (hasCountedValue(request)) this.uploads.addInline(id, request, timeoutMs, forwarded);

@@ -97,7 +97,8 @@ export class ClientLinks {
 
   private acceptRequestLink(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
     if (address === '') return this.links.accept(link, { name: authContext.address, authContext, forwards: false });
-    if (authContext.mayForward) return this.links.accept(link, { name: address, authContext, forwards: true });
+    authContext.isForwarder = authContext.mayForward;
+    if (authContext.isForwarder) return this.links.accept(link, { name: address, authContext, forwards: true });
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
   }
 

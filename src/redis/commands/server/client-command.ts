@@ -104,6 +104,7 @@ const ARITY: ReadonlyMap<string, number> = new Map([
   ['kill', -2],
   ['no-evict', 2],
   ['no-touch', 2],
+  ['import-source', 2],
   ['getredir', 1],
   ['trackinginfo', 1],
   ['tracking', -2],
@@ -144,6 +145,10 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
     case 'no-touch':
       client.isNoTouch = isOn(args, 1);
       return OK;
+    case 'import-source':
+      client.authContext.requireRole('admin');
+      client.authContext.isImport = isOn(args, 1);
+      return OK;
     case 'capa':
       if (args.some((_, i) => word(args, i) === 'redirect')) client.capabilities = 'r';
       return OK;
@@ -182,7 +187,7 @@ export const CLIENT_COMMAND: Command = {
   keys: NO_KEYS,
   group: 'connection',
   usage:
-    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [filter value ...] | KILL (address | filter value [filter value ...]) | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | CAPA capability [capability ...] | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
+    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [filter value ...] | KILL (address | filter value [filter value ...]) | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | CAPA capability [capability ...] | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | IMPORT-SOURCE (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
   summary:
     'Lists, names and closes the connections to this node, pauses those of all nodes, and controls client-side caching',
   isBarrier: true,

@@ -1,34 +1,25 @@
 /**
- * Keeps keys and hash fields from expiring until a replay has ended. The log has the deletions of all that expired at
- * its source, and any later command may read a key or extend its TTL (docs/internals/clocks.md, I67).
+ * Reserves the cluster for a replay: nothing expires, and no other client writes (docs/internals/clocks.md, I67 and
+ * I195). The log has the deletions of all that expired at its source, and any later command may read a key or extend
+ * its TTL.
  */
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
-import type { OmissionReport } from '../../base/omission-report.js';
+import { featuresOf } from '../../base/features.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
+import { IMPORT_HOLDER } from '../../service/live-settings.js';
 import { RESUME_EXPIRY } from '../../service/reports/status/settings.js';
-import { fetchReport } from '../../admin/report-source.js';
+import { fetchCaughtUpReport, fetchReport } from '../../admin/report-source.js';
 import { Retries } from '../retries.js';
 import { isTransient } from '../records/record-writer.js';
 import { SettingLease } from '../setting-lease.js';
-import type { MapExpiry } from './rewrite-expiry.js';
-import { ShiftedExpiry } from './shifted-expiry.js';
-import type { Target } from './target.js';
 import type { TransferHost } from '../host.js';
 
 const SETTING = 'pause-expiry';
+/** The nodes that have this feature also keep other clients from writing. */
+const FEATURE = 'writtenJournals';
 /** How long the cluster may be unavailable, which covers a failover. */
 const MAX_WAIT_MS = 60_000;
-
-export interface ReplayExpiry {
-  /** Is set if the user may not pause expiry. All times must then be converted with it. */
-  readonly shift?: MapExpiry;
-  /** Rejects with ExpiryResumed if something may have expired. */
-  check(): Promise<void>;
-  /** Lets keys expire again after a complete replay. It rejects like `check`. */
-  resume(): Promise<void>;
-  /** Must be called last. After a failure it makes one attempt to resume, and never rejects. */
-  close(): Promise<void>;
-}
 
 export class ExpiryResumed extends DcacheError {
   constructor() {
@@ -39,32 +30,10 @@ export class ExpiryResumed extends DcacheError {
   }
 }
 
-export interface ReplayExpiryDeps {
+/** The caller must make sure that the cluster has no other keys, once it has begun. A pause that is in effect is shared. */
+export class ExclusiveImport {
+  /** Only this connection may write. */
   readonly connection: Connection;
-  readonly target: Target;
-  readonly leftOut: OmissionReport;
-  readonly host: TransferHost;
-}
-
-export async function suspendExpiry({ connection, target, leftOut, host }: ReplayExpiryDeps): Promise<ReplayExpiry> {
-  const cluster = await retrying(() => fetchReport(connection));
-  try {
-    const pause = await PausedExpiry.begin(connection, host, new SettingLease(SETTING, connection, cluster));
-    host.note('No key in the cluster expires until this command ends.');
-    return pause;
-  } catch (error) {
-    if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
-  }
-  host.note(
-    'Pausing expiry needs the admin role, so expiry times are shifted far ahead, and a scan of all keys restores them at ' +
-      'the end. If this command does not finish, its keys never expire: repeat it.',
-  );
-  return new ShiftedExpiry(target, leftOut);
-}
-
-/** The cluster's pause. One that is already in effect is shared. */
-class PausedExpiry implements ReplayExpiry {
-  private readonly connection: Connection;
   private readonly host: TransferHost;
   private readonly lease: SettingLease;
   /** The value of the setting, which identifies the pause. It is undefined before and after it. */
@@ -73,13 +42,20 @@ class PausedExpiry implements ReplayExpiry {
 
   private constructor(connection: Connection, host: TransferHost, lease: SettingLease) {
     this.lease = lease;
-    this.connection = connection;
+    this.connection = { ...connection, isImport: true };
     this.host = host;
     this.stopWatching = host.finishBeforeExit(() => this.close());
   }
 
-  static async begin(connection: Connection, host: TransferHost, lease: SettingLease): Promise<PausedExpiry> {
-    const pause = new PausedExpiry(connection, host, lease);
+  /** Changes nothing if it rejects. */
+  static async begin(connection: Connection, host: TransferHost): Promise<ExclusiveImport> {
+    const cluster = await retrying(() => fetchCaughtUpReport(connection));
+    if (!featuresOf(cluster.clusterVersion)[FEATURE]) {
+      const problem = `this replay must keep other clients from writing, which needs ${releaseOnAllNodes(FEATURE)}`;
+      throw new DcacheError('INVALID_ARGUMENT', `${problem}; finish the upgrade, or import a snapshot`);
+    }
+    const lease = new SettingLease(SETTING, connection, cluster, IMPORT_HOLDER);
+    const pause = new ExclusiveImport(connection, host, lease);
     try {
       await retrying(async () => {
         await lease.acquire('renew');
@@ -88,29 +64,35 @@ class PausedExpiry implements ReplayExpiry {
         if (pause.since === undefined || others.some((other) => other !== since))
           throw new DcacheError('UNREACHABLE', 'not all nodes have paused expiry');
       });
+      host.note('Until this command ends, none of its keys expires, and other clients cannot write.');
       return pause;
     } catch (error) {
       await pause.close();
-      throw error;
+      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+      const problem = `${error.message}, and so cannot pause expiry for this replay`;
+      throw new DcacheError('NOT_ALLOWED', `${problem}; use the admin role, or import a snapshot`, { cause: error });
     }
   }
 
+  /** Rejects with ExpiryResumed if something may have expired. */
   async check(): Promise<void> {
     const [since] = await retrying(() => this.values());
     if (since !== this.since) throw new ExpiryResumed();
   }
 
+  /** Lets keys expire again after a complete replay. It rejects like `check`. */
   async resume(): Promise<void> {
     await this.check();
     await retrying(() => this.lease.release());
     this.since = undefined;
   }
 
+  /** Must be called last. After a failure it makes one attempt to resume, and never rejects. */
   async close(): Promise<void> {
     try {
       if (this.since !== undefined && (await this.values())[0] === this.since) await this.lease.release();
     } catch {
-      this.host.note(`expiry may still be paused; to resume it: ${RESUME_EXPIRY}`);
+      this.host.note(`expiry and other clients' writes may stay paused for a minute; to resume them: ${RESUME_EXPIRY}`);
     } finally {
       await this.lease.stopRenewing();
       this.stopWatching();
