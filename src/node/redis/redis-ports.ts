@@ -13,6 +13,7 @@ import type { RedisPortConfig } from '../config/redis-port-config.js';
 import { requiresAuth, withAuthRule } from '../exposure.js';
 import { describeNode, type PortRole, type RedisNodeDeps } from './redis-node.js';
 import { SlotOwnersOfNode } from './redis-slot-owners.js';
+import { SlotHistoryFile } from './slot-history-file.js';
 
 export interface RedisPortsDeps extends RedisNodeDeps {
   readonly sentinel: Sentinel;
@@ -31,9 +32,11 @@ interface OpenPort {
 export class RedisPorts {
   private readonly deps: RedisPortsDeps;
   private readonly ports = new Map<PortKind, OpenPort>();
+  private readonly historyFile: SlotHistoryFile;
 
   constructor(deps: RedisPortsDeps) {
     this.deps = deps;
+    this.historyFile = new SlotHistoryFile(deps.config.dataFolder, deps.logger);
   }
 
   get connected(): readonly Connected[] {
@@ -76,8 +79,10 @@ export class RedisPorts {
     const { redis, redisCluster, redisSentinel } = config;
     await this.deps.backups.start();
     const isIsolated = (): boolean => service.isolation !== undefined && plane.store.shortage === undefined;
-    const owners = new SlotOwnersOfNode(config.nodeId, redisCluster?.address ?? '', plane.store, isIsolated);
+    const { history } = this.historyFile;
+    const owners = new SlotOwnersOfNode(config.nodeId, redisCluster?.address ?? '', plane.store, isIsolated, history);
     if (redisCluster !== undefined) {
+      await this.historyFile.load();
       owners.refresh();
       service.topology.listen(() => void owners.refresh());
     }
@@ -107,6 +112,7 @@ export class RedisPorts {
   async close(graceMs: number): Promise<void> {
     this.deps.backups.stop();
     await Promise.all([...this.ports.values()].map(({ server }) => server.close(graceMs)));
+    await this.historyFile.saved;
   }
 
   private async openPort(

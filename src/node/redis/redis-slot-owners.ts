@@ -24,7 +24,7 @@ export class SlotOwnersOfNode {
   private readonly isIsolated: () => boolean;
   /** The cached slot owners, with the view and map they were derived from. Every request reads them. */
   private made: Derived | undefined;
-  private readonly history = new SlotHistory();
+  private readonly history: SlotHistory;
   /** Whether all slots have had a primary. Until then the cluster may be new, and its slots are not orphans. */
   private hasSeenPrimaries = false;
 
@@ -37,7 +37,9 @@ export class SlotOwnersOfNode {
     ownAddress: string,
     plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>,
     isIsolated = (): boolean => false,
+    history = new SlotHistory(),
   ) {
+    this.history = history;
     this.isIsolated = isIsolated;
     this.nodeId = nodeId;
     this.ownAddress = ownAddress;
@@ -81,7 +83,7 @@ export class SlotOwnersOfNode {
     const { history } = this;
     const reshapedSlots = slotsInBothShapes(map, this.nodeId);
     const ranges = eccMap === undefined ? [ALL_SLOTS] : slotTableOf(map).ranges;
-    // A data holder that has restarted has no history, and is not primary until it has caught up.
+    // A data holder that has restarted may have lost its history, and is not primary until it has caught up.
     const holders = slotTableOf(map).ranges.map(({ group, position }) => groupOf(map, group)?.holders[position]);
     const held = ranges.filter((_, i) => leaders[i] === this.nodeId || holders[i] === this.nodeId);
     history.hold([...held, ...reshapedSlots], performance.now());

@@ -7,13 +7,30 @@
 import type { SlotRange } from '../../base/slots.js';
 import { rangeCode } from '../../core/cluster/map/slot-table.js';
 
+export interface HeldRange {
+  readonly range: SlotRange;
+  /** It is Infinity while the node holds the range. */
+  readonly untilMs: number;
+}
+
 export class SlotHistory {
-  /** One entry for each distinct partition. `untilMs` is Infinity while the node holds it. */
-  private readonly entries = new Map<number, { readonly range: SlotRange; untilMs: number }>();
+  /** One entry for each distinct partition. */
+  private readonly entries = new Map<number, HeldRange>();
+  private readonly onChanged: () => void;
+
+  constructor(onChanged = (): void => undefined) {
+    this.onChanged = onChanged;
+  }
+
+  get all(): readonly HeldRange[] {
+    return [...this.entries.values()];
+  }
 
   /** Records that the node now holds exactly these ranges. */
   hold(ranges: readonly SlotRange[], nowMs: number): void {
-    for (const entry of this.entries.values()) entry.untilMs = Math.min(entry.untilMs, nowMs);
+    const held = new Set(ranges.map(rangeCode));
+    for (const [code, { range, untilMs }] of this.entries)
+      if (untilMs > nowMs && !held.has(code)) this.set(range, nowMs);
     this.note(ranges, Infinity);
   }
 
@@ -21,12 +38,16 @@ export class SlotHistory {
   note(ranges: readonly SlotRange[], untilMs: number): void {
     for (const { first, last } of ranges) {
       const range = { first, last };
-      const known = this.entries.get(rangeCode(range))?.untilMs ?? untilMs;
-      this.entries.set(rangeCode(range), { range, untilMs: Math.max(known, untilMs) });
+      if (untilMs > (this.entries.get(rangeCode(range))?.untilMs ?? -Infinity)) this.set(range, untilMs);
     }
   }
 
   heldSince(sinceMs: number): readonly SlotRange[] {
-    return [...this.entries.values()].flatMap(({ range, untilMs }) => (untilMs >= sinceMs ? range : []));
+    return this.all.flatMap(({ range, untilMs }) => (untilMs >= sinceMs ? range : []));
+  }
+
+  private set(range: SlotRange, untilMs: number): void {
+    this.entries.set(rangeCode(range), { range, untilMs });
+    this.onChanged();
   }
 }

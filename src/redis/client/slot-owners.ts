@@ -26,7 +26,7 @@ export interface SlotOwners {
   readonly reshapedSlots?: readonly Slots[];
   /** The slots of a fenced migration. Other nodes may already know their next owners, so they are forwarded (I71 f). */
   readonly switchingSlots?: Slots | undefined;
-  /** The slots that `self` holds, or has held since the process started. */
+  /** The slots that `self` holds, or has held. */
   readonly history?: SlotHistory;
   /** The slots that `self` owns only because their primary has failed and has no successor yet. */
   readonly orphanedSlots?: readonly Slots[];
