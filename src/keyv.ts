@@ -128,10 +128,11 @@ export class KeyvDcache extends EventEmitter {
     await this.client.flush({ prefix: prefixOf(this.namespace) });
   }
 
-  /** Iterates over a namespace, with the guarantees of the client's `scan`. */
+  /** Iterates over a namespace, with the guarantees of the client's `scan`. A collection is no entry of Keyv. */
   async *iterator(namespace = this.namespace): AsyncGenerator<[key: string, value: string], void> {
     const prefix = prefixOf(namespace);
-    for await (const { key, value } of this.client.scan({ prefix })) yield [key.slice(prefix.length), value];
+    for await (const { key, value } of this.client.scan({ prefix, skipCollections: true }))
+      yield [key.slice(prefix.length), value];
   }
 
   /** Closes the client, if the store has created it. */

@@ -14,6 +14,7 @@ import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.
 import type { Events } from './events.js';
 import type { CallOptions } from './options.js';
 import type { ReplyTo, Requester } from './requester.js';
+import { withinCall } from './tracing.js';
 
 /** Errors caused by an application bug or a deliberate cancellation, which computing the value would hide. */
 const CALLER_ERRORS = new Set<ErrorCode>([
@@ -212,7 +213,9 @@ export class CacheFill<V> {
     request: Request,
     { call }: ComputeRequest<V>,
   ): Promise<ReplyTo<Request> | undefined> {
-    return this.requester.execute(request, { timeoutMs: call.timeoutMs, failFast: true }).catch(this.onSendFailed);
+    return this.requester
+      .execute(request, withinCall({ timeoutMs: call.timeoutMs, failFast: true }))
+      .catch(this.onSendFailed);
   }
 
   private readonly onSendFailed = (error: unknown): undefined => {

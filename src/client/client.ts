@@ -18,6 +18,7 @@ import { textGet } from '../service/text-reads.js';
 import { countPrefix, flushPrefix, submitEach } from './compound-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
+import { executeInPlace, type InPlaceRequest } from './default-ttl.js';
 import { type ClientEvents, type EventListener, Events } from './events.js';
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
@@ -48,7 +49,7 @@ import {
 } from './options.js';
 import type { CompoundCall } from './order/call-order.js';
 import { asGrouped } from './order/set-groups.js';
-import { Requester } from './requester.js';
+import { type ReplyTo, Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 import { Transaction } from './transaction.js';
 
@@ -240,7 +241,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     checkCallOptions('setRange', options);
     const bytes = typeof value === 'string' ? stringCodec.encode(value) : bufferCodec.encode(Buffer.from(value));
     const request = { type: 'overwrite', key: this.keyspace.key(key), offset, value: bytes } as const;
-    return (await this.requester.execute(request, options)).valueBytes;
+    return (await this.changeInPlace(request, options)).valueBytes;
   }
 
   async exists(key: Key, options?: CallOptions): Promise<boolean> {
@@ -300,7 +301,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async increment(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
     checkCallOptions('increment', options);
     const request = { type: 'increment', key: this.keyspace.key(key), delta: toBigInteger(by) } as const;
-    return (await this.requester.execute(request, options)).value;
+    return (await this.changeInPlace(request, options)).value;
   }
 
   /** Works like `increment`, but subtracts. */
@@ -317,8 +318,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async add(key: Key, by: number | string, options?: CallOptions): Promise<string> {
     checkCallOptions('add', options);
-    return (await this.requester.execute({ type: 'add', key: this.keyspace.key(key), delta: String(by) }, options))
-      .value;
+    return (await this.changeInPlace({ type: 'add', key: this.keyspace.key(key), delta: String(by) }, options)).value;
   }
 
   /**
@@ -340,7 +340,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async append(key: Key, value: V, options?: CallOptions): Promise<number> {
     checkCallOptions('append', options);
     const request = { type: 'append', key: this.keyspace.key(key), value: this.keyspace.encode(value) } as const;
-    return (await this.requester.execute(request, options)).valueBytes;
+    return (await this.changeInPlace(request, options)).valueBytes;
   }
 
   /**
@@ -351,14 +351,15 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]>;
   async mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]> {
     checkCallOptions('read', options);
-    const time = new CallDeadline(options, this.requester.timeoutMs);
-    // Reads through the near cache are not ordered before later writes.
-    if (this.near !== undefined)
-      return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
-    return submitEach(this.requester, listOf('keys', keys), {
-      effect: 'reads',
-      keyOf: (key) => this.keyspace.tryWithPrefix(key),
-      submit: (key, compound) => time.run((rest) => this.read(key, rest, compound)),
+    const list = listOf('keys', keys);
+    return this.forKeys('mget', list.length, list[0], options, (time) => {
+      // Reads through the near cache are not ordered before later writes.
+      if (this.near !== undefined) return forEachKey(list, (key) => time.run((rest) => this.get(key, rest)));
+      return submitEach(this.requester, list, {
+        effect: 'reads',
+        keyOf: (key) => this.keyspace.tryWithPrefix(key),
+        submit: (key, compound) => time.run((rest) => this.read(key, rest, compound)),
+      });
     });
   }
 
@@ -374,21 +375,23 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     options: Pick<SetOptions, 'ttlMs' | 'keepTtl' | keyof CallOptions> = {},
   ): Promise<number[]> {
     checkCallOptions('mset', options);
-    const time = new CallDeadline(options, this.requester.timeoutMs);
+    const list = listOf('entries', entries);
     let isShort = false;
-    return submitEach(this.requester, listOf('entries', entries), {
-      effect: 'creates',
-      extendsWave: () => isShort && this.requester.connections.groupsSets,
-      keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
-      submit: async (entry, compound) => {
-        if (!isIterable(entry))
-          throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
-        const [key, value] = entry;
-        const request = asGrouped(this.setRequest(key, value as V, options));
-        isShort = request.value.length <= LIMITS.borrowedValueBytes;
-        return (await time.run((rest) => this.requester.execute(request, rest, compound))).version;
-      },
-    });
+    return this.forKeys('mset', list.length, list[0]?.[0], options, (time) =>
+      submitEach(this.requester, list, {
+        effect: 'creates',
+        extendsWave: () => isShort && this.requester.connections.groupsSets,
+        keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
+        submit: async (entry, compound) => {
+          if (!isIterable(entry))
+            throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
+          const [key, value] = entry;
+          const request = asGrouped(this.setRequest(key, value as V, options));
+          isShort = request.value.length <= LIMITS.borrowedValueBytes;
+          return (await time.run((rest) => this.requester.execute(request, rest, compound))).version;
+        },
+      }),
+    );
   }
 
   /**
@@ -397,21 +400,28 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async mdel(keys: Iterable<Key>, options?: DeleteOptions): Promise<boolean[]> {
     checkCallOptions('mdel', options);
-    const time = new CallDeadline(options, this.requester.timeoutMs);
-    return submitEach(this.requester, listOf('keys', keys), {
-      effect: 'deletes',
-      keyOf: (key) => this.keyspace.tryWithPrefix(key),
-      submit: async (key, compound) => {
-        const request = { type: 'delete', key: this.keyspace.key(key), condition: conditionOf(options ?? {}) } as const;
-        return (await time.run((rest) => this.requester.execute(request, rest, compound))).deleted;
-      },
-    });
+    const list = listOf('keys', keys);
+    return this.forKeys('mdel', list.length, list[0], options, (time) =>
+      submitEach(this.requester, list, {
+        effect: 'deletes',
+        keyOf: (key) => this.keyspace.tryWithPrefix(key),
+        submit: async (key, compound) => {
+          const request = {
+            type: 'delete',
+            key: this.keyspace.key(key),
+            condition: conditionOf(options ?? {}),
+          } as const;
+          return (await time.run((rest) => this.requester.execute(request, rest, compound))).deleted;
+        },
+      }),
+    );
   }
 
   /**
    * Iterates over the keys with a prefix and their values, in unspecified order. A key that exists throughout the scan
    * is returned at least once; one that is set or deleted meanwhile may or may not be. Each value is one that the key
-   * had during the scan. JSON documents are read as their text, and collections are skipped.
+   * had during the scan. JSON documents are read as their text. A collection ends the scan with WRONG_TYPE, unless
+   * `skipCollections` is set.
    */
   scan(options: ScanOptions & BytesKeys): AsyncIterableIterator<ScanItem<Buffer, V>>;
   scan(options?: ScanOptions): AsyncIterableIterator<ScanItem<string, V>>;
@@ -443,7 +453,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async count(options: PrefixOptions = {}): Promise<number> {
     checkCallOptions('count', options);
     const prefix = this.keyspace.prefixOf(options);
-    if (prefix.length > 0) return countPrefix(this.requester, prefix, options);
+    if (prefix.length > 0)
+      return this.requester.traceCall({ operation: 'count' }, options, (call) =>
+        countPrefix(this.requester, prefix, call),
+      );
     return (await this.requester.execute({ type: 'count' }, options)).keys;
   }
 
@@ -457,7 +470,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const prefix = this.keyspace.prefixOf(options);
     if (prefix.length === 0) return (await this.requester.execute({ type: 'flush' }, options)).removed;
     this.computed.onPrefixFlush(prefix);
-    return flushPrefix(this.requester, prefix, options);
+    return this.requester.traceCall({ operation: 'flush' }, options, (call) =>
+      flushPrefix(this.requester, prefix, call),
+    );
   }
 
   /**
@@ -495,17 +510,11 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const nearReads = staleMs === 0 && !this.requester.connections.watch.isSilent ? this.near : undefined;
     const near = nearReads && (await nearReads.read(this.keyspace.withPrefix(key), options, withVersion, true));
     if (near !== undefined) return near.value;
+    const computation = { key: bytes, produce, lifetime, call, computeOnce, computeTimeoutMs, staleMs, isImpatient };
     // Awaiting the promise takes fewer microtasks than returning it.
-    return await this.computed.run({
-      key: bytes,
-      produce,
-      lifetime,
-      call,
-      computeOnce,
-      computeTimeoutMs,
-      staleMs,
-      isImpatient,
-    });
+    return await this.requester.traceCall({ operation: 'getOrSet', key: bytes }, call, () =>
+      this.computed.run(computation),
+    );
   }
 
   /**
@@ -557,6 +566,29 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
     const { value } = await this.requester.execute(textGet(this.keyspace.key(key)), options, compound);
     return value === null ? undefined : this.keyspace.decode(value);
+  }
+
+  private changeInPlace<Request extends InPlaceRequest>(
+    request: Request,
+    options?: CallOptions,
+  ): Promise<ReplyTo<Request>> {
+    return executeInPlace(this.requester, request, this.keyspace.defaultLifetime, options);
+  }
+
+  /** Runs a call on many keys under one deadline and one trace. */
+  private forKeys<Result>(
+    operation: string,
+    stepCount: number,
+    firstKey: unknown,
+    options: CallOptions | undefined,
+    work: (time: CallDeadline<CallOptions>) => Promise<Result>,
+  ): Promise<Result> {
+    const { requester } = this;
+    const first = this.keyspace.tryWithPrefix(firstKey);
+    const key = typeof first === 'string' ? Buffer.from(first) : first;
+    return requester.traceCall({ operation, key, stepCount }, options, async (call) =>
+      work(new CallDeadline(call, requester.timeoutMs)),
+    );
   }
 
   private setRequest(key: Key, value: V, options: SetOptions): RequestOf<'set'> {

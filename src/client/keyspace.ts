@@ -11,12 +11,14 @@ export class Keyspace<V> {
   private prefixBytes: Uint8Array;
   private database = 0;
   private readonly defaultTtlMs: number | undefined;
+  readonly defaultLifetime: Lifetime;
 
   constructor(codec: Codec<V>, { keyPrefix, defaultTtlMs }: CheckedClientOptions) {
     this.codec = codec;
     this.prefix = keyPrefix;
     this.prefixBytes = encodeKey(keyPrefix);
     this.defaultTtlMs = defaultTtlMs;
+    this.defaultLifetime = this.lifetimeOf({});
   }
 
   /** Selects a Redis database, whose mark precedes the prefix. */

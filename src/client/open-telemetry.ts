@@ -1,4 +1,4 @@
-/** Turns the requests on the tracing channel into spans, with OpenTelemetry's semantic conventions for databases. */
+/** Turns the calls on the tracing channel into spans, with OpenTelemetry's semantic conventions for databases. */
 import { parseAddress } from '../base/address.js';
 import { asDcacheError } from '../base/errors.js';
 import { type RequestTrace, TRACES } from './tracing.js';
@@ -27,7 +27,7 @@ export interface OpenTelemetryOptions {
 }
 
 /**
- * Records a span for each request of every client in this process, as a child of its caller's active span.
+ * Records a span for each call of every client in this process, as a child of its caller's active span.
  * @returns A function that stops the recording.
  */
 export function traceWithOpenTelemetry(

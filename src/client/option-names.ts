@@ -18,6 +18,7 @@ const OPTIONS = [
   'prefix',
   'pageSize',
   'keyType',
+  'skipCollections',
   ...EXPIRY,
   'keepTtl',
   ...CONDITIONS,
@@ -43,7 +44,7 @@ const IN_PLACE: MethodRule = { refuses: [...EXPIRY, ...CONDITIONS], refusesNumbe
 
 const METHODS = {
   read: { refuses: [] },
-  scan: { refuses: [], checks: ['prefix', 'keyType'] },
+  scan: { refuses: [], checks: ['prefix', 'keyType', 'skipCollections'] },
   count: { refuses: [], checks: ['prefix'] },
   flush: { refuses: CONDITIONS, checks: ['prefix'], refusesNumber: true },
   set: SET,

@@ -31,7 +31,7 @@ export interface DcacheClientOptions<V = string> {
   readonly url?: string | undefined;
   /** Is put before every key, and limits `scan`, `keys`, `count` and `flush` to such keys. Channels have no prefix. */
   readonly keyPrefix?: string | undefined;
-  /** The TTL in ms of a value that is set without `ttlMs`, `endsAt` or `keepTtl`. */
+  /** The TTL in ms of a value that is set without `ttlMs`, `endsAt` or `keepTtl`, and of a key that a change in place creates. */
   readonly defaultTtlMs?: number | undefined;
   /** The timeout of one request including retries, in ms: 1 to 600,000. Defaults to 5,000. */
   readonly timeoutMs?: number | undefined;

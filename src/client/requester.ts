@@ -28,7 +28,7 @@ import { type CallOptions, type CheckedClientOptions, checkTimeout, encodeKey, t
 import { type CallOutcome, mismatchError } from './order/batches.js';
 import { type CompoundCall, CallOrder, type Submission } from './order/call-order.js';
 import { SetGroups } from './order/set-groups.js';
-import { isTracing, traced } from './tracing.js';
+import { callOf, needsTrace, traced, type TracedCall, withinCall } from './tracing.js';
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
@@ -141,13 +141,25 @@ export class Requester {
     call: CallOptions = {},
     compound?: CompoundCall,
   ): Promise<ReplyTo<Request>> {
-    return isTracing()
+    return needsTrace(call)
       ? traced(
-          request,
+          callOf(request),
           () => this.connections.addressOf(request),
           () => this.submit(request, call, compound),
         )
       : this.submit(request, call, compound);
+  }
+
+  /** Runs a call of several requests as one trace. `work` gives the options that it receives to each request. */
+  traceCall<Options extends CallOptions | undefined, Result>(
+    call: TracedCall,
+    options: Options,
+    work: (options: Options) => Promise<Result>,
+  ): Promise<Result> {
+    if (!needsTrace(options)) return work(options);
+    const { key } = call;
+    const address = (): string => this.connections.addressOf(key ? { type: 'inspect', key } : { type: 'count' });
+    return traced(call, address, () => work(withinCall(options) as Options));
   }
 
   private submit<Request extends KvRequest>(

@@ -3,6 +3,7 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { KeyReply } from '../protocol/replies.js';
 import type { KeyRequest, SeenKey } from '../protocol/requests.js';
+import { creationFor, type InPlaceRequest } from './default-ttl.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import type { Keyspace } from './keyspace.js';
 import { checkCallOptions, type Method } from './option-names.js';
@@ -22,7 +23,8 @@ import type { Requester } from './requester.js';
 /** A key's state as returned by `inspect`, or undefined if it did not exist. */
 export type SeenState = { readonly version: number; readonly endsAtMs: number | null } | undefined;
 
-type Step = readonly [request: KeyRequest, result: (reply: KeyReply) => unknown];
+/** A step that the client has added by itself has no result. */
+type Step = readonly [request: KeyRequest, result?: (reply: KeyReply) => unknown];
 type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyReply, { readonly type: Type }>;
 type WriteOptions = Omit<SetOptions, 'getOld'>;
 
@@ -96,13 +98,16 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     options?: CallOptions,
   ): Transaction<V, [...Results, bigint | DcacheError]> {
     this.accept('increment', options);
-    return this.step({ type: 'increment', key: this.keyspace.key(key), delta: toBigInteger(by) }, ({ value }) => value);
+    const request = { type: 'increment', key: this.keyspace.key(key), delta: toBigInteger(by) } as const;
+    this.maybeCreate(request);
+    return this.step(request, ({ value }) => value);
   }
 
   /** Adds an append. Its result is the new length of the value in bytes. */
   append(key: Key, value: V, options?: CallOptions): Transaction<V, [...Results, number | DcacheError]> {
     this.accept('append', options);
     const request = { type: 'append', key: this.keyspace.key(key), value: this.keyspace.encode(value) } as const;
+    this.maybeCreate(request);
     return this.step(request, ({ valueBytes }) => valueBytes);
   }
 
@@ -131,7 +136,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     const signal = signals.length > 1 ? AbortSignal.any(signals) : signals[0];
     const { replies } = await this.requester.execute(request, { timeoutMs, signal, failFast: options?.failFast });
     // The replies are in the order of the steps.
-    return replies?.map((reply, i) => resultOf(reply, steps[i])) as unknown as Results | undefined;
+    return replies?.flatMap((reply, i) => resultsOf(reply, steps[i])) as unknown as Results | undefined;
   }
 
   private accept(method: Method, options: CallOptions = {}): void {
@@ -140,6 +145,11 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     const { signal, timeoutMs } = options;
     if (signal) this.signals.add(signal);
     if (timeoutMs !== undefined) this.timeoutMs = Math.min(this.timeoutMs ?? Infinity, checkTimeout(timeoutMs));
+  }
+
+  private maybeCreate(request: InPlaceRequest): void {
+    const creation = creationFor(request, this.keyspace.defaultLifetime);
+    if (creation !== undefined) this.steps.push([creation]);
   }
 
   private step<Type extends KeyRequest['type'], Result>(
@@ -151,6 +161,8 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
   }
 }
 
-function resultOf(reply: KeyReply, step: Step | undefined): unknown {
-  return reply.type === 'rejected' ? new DcacheError(reply.code, reply.message) : step?.[1](reply);
+function resultsOf(reply: KeyReply, step: Step | undefined): readonly unknown[] {
+  const result = step?.[1];
+  if (result === undefined) return [];
+  return [reply.type === 'rejected' ? new DcacheError(reply.code, reply.message) : result(reply)];
 }

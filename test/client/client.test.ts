@@ -45,6 +45,34 @@ test('a flush that fails after some deletes does not claim to have changed nothi
   await expect(client.flush({ prefix: 'a' })).rejects.toMatchObject({ code: 'DATA_LOSS' });
 });
 
+test('the default TTL applies to a key that a change in place creates, and to no other', async () => {
+  const client = (await startStoreNode()).connect({ defaultTtlMs: 7_000 });
+  const change = (prefix: string): Promise<unknown[]> =>
+    Promise.all([
+      client.increment(`${prefix}a`, 2),
+      client.add(`${prefix}b`, '0.5'),
+      client.append(`${prefix}c`, 'x'),
+      client.setRange(`${prefix}d`, 1, 'x'),
+      client.transaction().increment(`{${prefix}}e`).append(`{${prefix}}f`, 'x').execute(),
+    ]);
+  const keysOf = (prefix: string): string[] =>
+    [...'abcd'].map((name) => prefix + name).concat(`{${prefix}}e`, `{${prefix}}f`);
+  const ttlsOf = (prefix: string): Promise<unknown[]> => Promise.all(keysOf(prefix).map((key) => client.ttl(key)));
+  expect(await change('new')).toEqual([2n, '0.5', 1, 2, [1n, 1]]);
+  expect(await ttlsOf('new')).toEqual(Array(6).fill(7_000));
+  await client.mset(
+    keysOf('old').map((key) => [key, '1']),
+    { ttlMs: Infinity },
+  );
+  expect(await change('old')).toEqual([3n, '1.5', 2, 2, [2n, 2]]);
+  expect(await ttlsOf('old')).toEqual(Array(6).fill(null));
+  await expect(client.increment('newc')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(client.append('none', 'x'.repeat(2 ** 21))).rejects.toThrow('write it in parts');
+  await expect(client.setRange('none', 2 ** 30, 'x')).rejects.toThrow();
+  await expect(client.add('none', 'text')).rejects.toThrow();
+  expect([await client.setRange('none', 3, ''), await client.exists('none')]).toEqual([0, false]);
+});
+
 test('the default TTL applies wherever a value is set without one', async () => {
   const client = (await startStoreNode()).connect({ defaultTtlMs: 7_000 });
   await client.set('a', '1');

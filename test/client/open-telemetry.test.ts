@@ -37,3 +37,23 @@ test.each([false, true])('requests are children of the active span, with include
     attributes: { 'error.type': 'INVALID_ARGUMENT' },
   });
 });
+
+test('a call is one span, however many requests it takes', async () => {
+  const exporter = new InMemorySpanExporter();
+  const tracer = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).getTracer('shop');
+  const client = (await startStoreNode()).connect({ defaultTtlMs: 7_000 });
+  onTestFinished(traceWithOpenTelemetry(tracer));
+  const keys = Array.from({ length: 1_200 }, (_, i) => `k${i}`);
+  await client.mset(keys.map((key) => [key, '1']));
+  await client.mget(keys, { timeoutMs: 60_000 });
+  await client.mdel(keys.slice(0, 3));
+  await client.increment('k0');
+  await client.getOrSet('k1', async () => (await client.get('k0')) ?? '');
+  for await (const _ of client.scan({ pageSize: 500 }));
+  for await (const _ of client.keys()) break;
+  await client.count({ prefix: 'k' });
+  await client.flush({ prefix: 'k' });
+  const spans = exporter.getFinishedSpans();
+  expect(spans.map(({ name }) => name).join(' ')).toBe('mset mget mdel increment get getOrSet scan scan count flush');
+  expect(spans[1]?.attributes['db.operation.batch.size']).toBe(1_200);
+});

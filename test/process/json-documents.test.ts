@@ -198,7 +198,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
   test('the library and kv get read the text, and GET does not', async () => {
     const client = scenario.client();
     const scanned = new Map<string, string>();
-    for await (const { key, value } of client.scan()) scanned.set(key, String(value));
+    for await (const { key, value } of client.scan({ skipCollections: true })) scanned.set(key, String(value));
     for (const [key, text] of SAMPLES) {
       const [alone, , batched] = await Promise.all([client.get(key), client.persist(key), client.get(key)]);
       expect(
@@ -207,6 +207,8 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       ).toEqual([true, true, true]);
     }
     await redis.rpush('queue', 'a');
+    await expect(client.scan({ prefix: 'queue' }).next()).rejects.toThrow(/"queue" holds a list.*skipCollections/);
+    expect(await client.scan({ prefix: 'queue', skipCollections: true }).next()).toMatchObject({ done: true });
     const calls = [client.exists('queue'), client.persist('queue'), client.get('queue'), client.delete('queue')];
     expect(await Promise.allSettled(calls)).toMatchObject([
       {},

@@ -52,7 +52,7 @@ test.each([
   expect(node.received.map(({ type }) => type)).toEqual(['expire', 'transaction']);
 });
 
-test('a scan returns documents and skips collections', async () => {
+test('a scan returns documents, and skips collections only on request', async () => {
   const { node, execute, connect } = await startWithTypes();
   let sent = 0;
   node.answer = (request) => {
@@ -61,8 +61,9 @@ test('a scan returns documents and skips collections', async () => {
     return reply;
   };
   const items = [];
-  for await (const item of connect().scan()) items.push(item);
+  for await (const item of connect().scan({ skipCollections: true })) items.push(item);
   expect([items, sent]).toMatchObject([[{ key: 'doc', value: TEXT }], 1]);
+  await expect(connect().scan({ prefix: 'hash' }).next()).rejects.toMatchObject({ code: 'WRONG_TYPE' });
 });
 
 test("gRPC's Get reads a document, and its Flush refuses a partition in raft mode", async () => {
