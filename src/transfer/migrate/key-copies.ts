@@ -8,6 +8,7 @@ import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { replyProblem } from '../redis-source/problems.js';
 import type { SourceKey } from './replayer.js';
 import { ResyncNeeded } from './replica-link.js';
+import { restorableDump } from './restorable-dump.js';
 import type { Target } from './target.js';
 
 /** A larger collection may exceed the limit of RESTORE, which a snapshot does not have. */
@@ -89,7 +90,9 @@ export async function installCopies(
   omissions: OmissionReport,
 ): Promise<void> {
   const redisCalls = copies.map(({ key, dump, expiresAtMs }): RedisCall =>
-    dump === null ? ['del', key] : ['restore', key, expiresAtMs, dump, 'REPLACE', 'ABSTTL'],
+    dump === null
+      ? ['del', key]
+      : ['restore', key, expiresAtMs, restorableDump(key, dump, omissions), 'REPLACE', 'ABSTTL'],
   );
   const replies = await target.ask(database, redisCalls);
   for (const [i, { key, type, dump }] of copies.entries()) {

@@ -15,6 +15,7 @@ import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import { extractKeys } from '../../redis/spec/key-arguments.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
+import { restorableDump } from './restorable-dump.js';
 import type { WriterRules } from './server-rules.js';
 import { ANY_NODE, isTransient, Target } from './target.js';
 
@@ -165,11 +166,13 @@ export class Replayer {
 
   /** Returns the reply to each write. */
   private async sendTo(nodeId: string, writes: readonly Write[]): Promise<readonly unknown[]> {
-    const { target } = this.deps;
+    const { target, leftOut } = this.deps;
     const redisCalls: RedisCall[] = [];
-    const targets = writes.map(({ database, args }, i) => {
+    const targets = writes.map(({ database, name, args }, i) => {
       if (database !== writes[i - 1]?.database) redisCalls.push(['select', this.targetOf(database) ?? 0]);
-      return redisCalls.push(redisCallOf(toClientCommand(args))) - 1;
+      const [, key, , dump] = args;
+      const form = name.startsWith('restore') && key && dump ? args.with(3, restorableDump(key, dump, leftOut)) : args;
+      return redisCalls.push(redisCallOf(toClientCommand(form))) - 1;
     });
     const replies = await target.send(redisCalls, nodeId);
     const unselected = replies.find((reply, i) => redisCalls[i]?.[0] === 'select' && reply instanceof Error);

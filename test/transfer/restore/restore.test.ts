@@ -15,6 +15,7 @@ import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { requestsOf } from '../../../src/client/hashes.js';
 import { type KeyRequest, NO_EXPIRY, replacement } from '../../../src/protocol/requests.js';
 import { RecordWriter } from '../../../src/transfer/records/record-writer.js';
+import { crc64 } from '../../../src/redis/rdb/crc64.js';
 import { encodeLibraries } from '../../../src/redis/rdb/dump-functions.js';
 import { TYPE } from '../../../src/redis/rdb/rdb-types.js';
 import { RdbWriter } from '../../../src/redis/rdb/rdb-writer.js';
@@ -276,6 +277,18 @@ test('no other client writes while a replay pauses expiry, even after the comman
   expect(await target.keys('*')).toEqual(['overdue']);
   await target.config('SET', 'pause-expiry', 'no');
   expect([await target.set('lock', 'held'), await target.exists('overdue')]).toEqual(['OK', 0]);
+});
+
+test('RESTORE refuses a stream whose state it cannot keep, and a replay reports the change', async () => {
+  const dump = Buffer.from(`${ENTRIES.stream.replace('\x01s', '')}\x0e\0${'\0'.repeat(8)}`, 'latin1');
+  dump.writeBigUInt64LE(crc64(dump.subarray(0, -8)), dump.length - 8);
+  await target.set('s', 'old');
+  await expect(target.restore('s', 0, dump, 'REPLACE')).rejects.toThrow(/XNACK.*--allow metadata/);
+  expect(await target.get('s')).toBe('old');
+  const file = fileOf(request('RESTORE', 's', '0', dump));
+  expect(await expectExit(6, ['kv', 'load', file])).toMatch(/XNACK|IDMP/);
+  await expectExit(0, ['kv', 'load', file, '--allow', 'metadata']);
+  expect(await target.xlen('s')).toBe(2);
 });
 
 test('a merged AOF neither builds on existing keys nor flushes them', async () => {

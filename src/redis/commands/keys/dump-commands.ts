@@ -116,6 +116,11 @@ function* restore({ keyspace, notify }: CommandContext, args: readonly Buffer[])
   const { key, lifetime, replaces } = parseTarget(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
   const dumped = yield* decodePayload(arg(args, 2));
+  const [change] = dumped.of === undefined ? [] : (dumped.changes ?? []);
+  if (change !== undefined)
+    throw new CommandError(
+      `ERR dcache cannot keep this stream as it is (${change}); copy it with dcache migrate or kv load, and --allow metadata`,
+    );
   const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   if (dumped.of === undefined) keyspace.ask(replacement(key, dumped.value, lifetime, dumped.as));
   else {
