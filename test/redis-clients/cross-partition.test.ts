@@ -25,6 +25,22 @@ afterAll(async () => {
   await cluster.stop();
 });
 
+test.each([20, 400])('HLEN of %d fields leaves out the expired ones, before they are removed', async (count) => {
+  const keys = times(6, (i) => `hash:${i}`);
+  for (const key of keys) await redis.hset(key, times(count, (i) => [`field${i}`, 'value']).flat());
+  for (const key of keys) await redis.call('HPEXPIRE', key, 30, 'FIELDS', 1, 'field0');
+  await expect.poll(() => redis.hexists(keys.at(-1)!, 'field0'), { interval: 1 }).toBe(0);
+  const replies = await redis.multi([['incr', 'n'], ...keys.map((key) => ['hlen', key])]).exec();
+  expect(replies?.slice(1).map(([, length]) => length)).toEqual(keys.map(() => count - 1));
+});
+
+test('INFO estimates the average TTL', async () => {
+  await redis.set('lasting', 1);
+  expect(await redis.info('keyspace')).toContain('avg_ttl=0');
+  await Promise.all(times(20, (i) => redis.set(`k${i}`, 1, 'EX', i % 2 === 0 ? 10_000 : 30_000)));
+  expect(Number(/avg_ttl=(\d+)/.exec(await redis.info('keyspace'))?.[1]) / 1e6).toBeCloseTo(20, 0);
+});
+
 test('readers never see a partial transfer, whether it uses MULTI, WATCH or a script', async () => {
   const accounts = times(12, (i) => `account:${i}`);
   await redis.mset(accounts.flatMap((account) => [account, '100']));

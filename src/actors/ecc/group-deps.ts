@@ -1,5 +1,6 @@
 /** Defines the dependencies that a node's groups share: memory, threads, links and clocks. */
 import type { DcacheError } from '../../base/errors.js';
+import type { Features } from '../../base/features.js';
 import type { ReplicaSpec } from '../../core/replication/replica.js';
 import type { Recompression } from '../../core/store/compression/recompression.js';
 import type { KeyWrite } from '../../protocol/requests.js';
@@ -30,6 +31,7 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
   newRecompression(): Recompression;
   /** Returns the setting `min-replicas-to-write`. */
   minReplicas(): number;
+  readonly features: () => Features;
   /** Returns whether `shortage`, `unavailableGroups` or `diskProblem` may report a problem. */
   readonly isImpaired: () => boolean;
   shortage(): DcacheError | undefined;

@@ -103,6 +103,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     shortage: () => router.shortage,
     routes: router,
     coordinatorState: router.coordinatorState,
+    features: () => featuresOf(appliedVersion(parts.currentView)),
     release: (pending) => router.release(pending),
     onRolesChanged: () => router.onRolesChanged(),
   });

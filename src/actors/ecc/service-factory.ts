@@ -86,7 +86,7 @@ export class ServiceFactory {
       watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: group.confirmation,
-      decisions: new Decisions(primary, tenure, () => clock.timeMs(), slots && rangeCode(slots)),
+      decisions: new Decisions(primary, tenure, () => clock.timeMs(), slots && rangeCode(slots), this.deps.features),
       transactions: {
         partition: slots === undefined ? -1 : rangeCode(slots),
         epoch: tenure,

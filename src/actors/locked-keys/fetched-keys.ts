@@ -73,10 +73,20 @@ export class FetchedKey {
 
   /** The overlay computes the remaining TTL itself. */
   inspect(): ReadReply {
-    const { version, valueBytes, expiresAtMs, of, as, fieldCount } = this.snapshot;
+    const { version, valueBytes, expiresAtMs, of, as, fieldCount, expiredCount = 0 } = this.snapshot;
     if (as !== undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, as };
     if (of === undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs };
-    return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, of, fieldCount };
+    return {
+      type: 'inspect',
+      found: true,
+      version,
+      valueBytes,
+      ttlMs: null,
+      expiresAtMs,
+      of,
+      fieldCount,
+      expiredCount,
+    };
   }
 
   /** Returns undefined if the reply is unknown and cannot be guessed. */

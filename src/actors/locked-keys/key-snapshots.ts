@@ -27,6 +27,8 @@ export interface KeySnapshot {
   readonly of: Collection | undefined;
   readonly as?: DocumentKind | undefined;
   readonly fieldCount: number;
+  /** How many of those have expired, and await their sweep. */
+  readonly expiredCount?: number | undefined;
   /** The number of clients that are blocked on the key. */
   readonly consumers: number;
   /** The age of its reservation for them, if it has one. */
@@ -52,6 +54,8 @@ export interface SnapshotReader {
   read(request: ReadRequest, nowMs: number): ReadReply;
   recordsNeeded(request: KeyRequest): readonly number[];
   refersToLostData(request: KeyRequest): boolean;
+  /** Whether a snapshot may go to a node that cannot decode its `expiredCount`. */
+  readonly omitsExpiredCount?: boolean;
 }
 
 export interface SnapshotOptions {
@@ -84,7 +88,21 @@ export function snapshotOf(
   const hasTree = !isSmall && maxBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
   const isWhole = value !== null;
-  return { version, expiresAtMs, valueBytes, of, as, fieldCount, consumers, reservedMs, content, isWhole };
+  const expiredCount =
+    found.expiredCount === 0 || decisions.omitsExpiredCount === true ? undefined : found.expiredCount;
+  return {
+    version,
+    expiresAtMs,
+    valueBytes,
+    of,
+    as,
+    fieldCount,
+    expiredCount,
+    consumers,
+    reservedMs,
+    content,
+    isWhole,
+  };
 }
 
 /** The fast path of `snapshotOf` for a small string or document that has not expired. */
@@ -136,7 +154,8 @@ const WATCHED_KIND = 254;
 /** The flags of a snapshot. */
 const FULL_VALUE = 1;
 const RESERVED = 2;
-/** The number of a document's kind follows the flags in their byte. */
+const HAS_EXPIRED = 128;
+/** The number of a document's kind is in the bits between the flags. */
 const DOCUMENT_SHIFT = 2;
 
 /** @param absence See watched-misses.ts. */
@@ -152,9 +171,12 @@ export function writeSnapshot(
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
   writer.varint(fieldCount).varint(consumers).lengthAndBytes(content);
-  const flags = (isWhole ? FULL_VALUE : 0) | (reservedMs === undefined ? 0 : RESERVED);
+  const { expiredCount = 0 } = snapshot;
+  const flags =
+    (isWhole ? FULL_VALUE : 0) | (reservedMs === undefined ? 0 : RESERVED) | (expiredCount > 0 ? HAS_EXPIRED : 0);
   writer.uint8(flags | (documentNumber(snapshot.as) << DOCUMENT_SHIFT));
   if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
+  if (expiredCount > 0) writer.varint(expiredCount);
 }
 
 export function readSnapshot(
@@ -178,10 +200,11 @@ export function readSnapshot(
     expiresAtMs: end === 0 ? null : end - 1,
     valueBytes,
     of: kind === 1 ? undefined : collectionOf(kind - 2),
-    as: documentOf(flags >> DOCUMENT_SHIFT),
+    as: documentOf((flags & ~HAS_EXPIRED) >> DOCUMENT_SHIFT),
     fieldCount,
     consumers,
     reservedMs: (flags & RESERVED) === 0 ? undefined : reader.varint(),
+    expiredCount: (flags & HAS_EXPIRED) === 0 ? undefined : reader.varint(),
     content,
     isWhole: (flags & FULL_VALUE) !== 0,
   };

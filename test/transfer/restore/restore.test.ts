@@ -4,7 +4,6 @@ import { createWriteStream, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { withClient } from '../../../src/admin/with-client.js';
-import { OmissionReport } from '../../../src/base/omission-report.js';
 import { slotOf } from '../../../src/base/slots.js';
 import { Target } from '../../../src/transfer/migrate/target.js';
 import { Redis } from 'ioredis';

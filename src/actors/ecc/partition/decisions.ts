@@ -1,4 +1,5 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
+import type { Features } from '../../../base/features.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { writeEdit } from '../../../core/store/collections/hash-edits.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
@@ -29,13 +30,21 @@ export class Decisions {
   private readonly partition: number;
   private readonly decisions: KvDecisions;
   private readonly timeMs: (() => number) | undefined;
+  private readonly features: (() => Features) | undefined;
 
   /**
    * @param epoch The epoch in which the primary took over.
    * @param timeMs Returns the log time.
    * @param partition Distinguishes the partition from others that have had its keys.
    */
-  constructor(primary: PrimaryPartition, epoch: number, timeMs?: () => number, partition = 0) {
+  constructor(
+    primary: PrimaryPartition,
+    epoch: number,
+    timeMs?: () => number,
+    partition = 0,
+    features?: () => Features,
+  ) {
+    this.features = features;
     this.partition = partition;
     this.timeMs = timeMs;
     this.primary = primary;
@@ -47,6 +56,11 @@ export class Decisions {
       onHit: () => primary.store.touchTag(primary.store.entry.tag),
       removesExpired: true,
     });
+  }
+
+  /** See `SnapshotReader`. The nodes that report reads can also decode that count. */
+  get omitsExpiredCount(): boolean {
+    return this.features?.().reportedReads === false;
   }
 
   /**

@@ -1,9 +1,12 @@
 /** Implements the commands that query the node itself: INFO, CONFIG, COMMAND and others that tools probe. */
 import { setTimeout } from 'node:timers/promises';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { matchesGlob } from '../../../base/glob.js';
+import { LIMITS } from '../../../base/limits.js';
 import { RETAINED_ITEMS } from '../../../base/retained-memory.js';
 import { saveFields } from '../../backup/backups.js';
 import type { RedisClient, RedisNode } from '../../client/redis-client.js';
+import { ownSlots } from '../../client/slot-owners.js';
 import {
   arg,
   type Command,
@@ -269,6 +272,8 @@ function cpu(): Section {
   return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
 }
 
+const TTL_SAMPLE_KEYS = 100;
+
 /**
  * Returns the keyspace section, with the keys that DBSIZE counts. Clients send INFO at startup, so the section is empty
  * if the counts are not available promptly.
@@ -278,10 +283,21 @@ async function keyspace(client: RedisClient): Promise<Section> {
   if (!client.node.service.isCaughtUp) return {};
   const counted = Promise.all([client.countKeys(), client.countKeys(true)]).catch(() => []);
   const [counts = [], expiring = []] = await Promise.race([counted, timeout]);
-  const lines = counts.flatMap((keys, database) =>
-    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${Math.min(keys, expiring[database] ?? 0)},avg_ttl=0`]],
-  );
-  return Object.fromEntries(lines) as Section;
+  const lineOf = async (keys: number, database: number): Promise<string[][]> => {
+    const expires = Math.min(keys, expiring[database] ?? 0);
+    const ttls = expires === 0 ? [] : await Promise.race([sampleTtls(client, database).catch(() => []), timeout]);
+    const averageMs = Math.round(ttls.reduce((sum, ms) => sum + ms / ttls.length, 0));
+    return keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expires},avg_ttl=${averageMs}`]];
+  };
+  return Object.fromEntries((await Promise.all(counts.map(lineOf))).flat()) as Section;
+}
+
+/** Keys are scanned in the order of their hashes, so the first page is a random sample. */
+async function sampleTtls(client: RedisClient, database: number): Promise<readonly number[]> {
+  const { owners } = client.node;
+  const options = { within: owners && ownSlots(owners), maxVisits: LIMITS.minScanVisits };
+  const { entries } = await client.scanFrom(database, 0, EMPTY_BYTES, TTL_SAMPLE_KEYS, options);
+  return entries.flatMap(({ ttlMs }) => ttlMs ?? []);
 }
 
 /** The sections that describe the process and the connections of a port. The Sentinel port has them too. */
