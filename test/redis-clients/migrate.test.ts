@@ -21,7 +21,11 @@ beforeAll(async () => {
   await scenario.startAll();
   dcache = new Redis(`redis://${scenario.planOf('n2').redis}`);
 });
-afterEach(() => Promise.all(cleanups.splice(0).map(async (cleanup) => await cleanup())));
+afterEach(async () => {
+  await Promise.all(cleanups.splice(0).map(async (cleanup) => await cleanup()));
+  // A killed migration leaves its lease.
+  await dcache.config('SET', 'pause-expiry', 'no');
+});
 afterAll(async () => {
   dcache.disconnect();
   await scenario.close();
@@ -292,6 +296,8 @@ test(
     const source = await startServer();
     const child = migrate('--from', source.url, '--follow', '--replace');
     await child.waitForOutput('in sync');
+    await expect(dcache.set('foreign', '1')).rejects.toThrow('replaying a log');
+    await dcache.call('CLIENT', 'IMPORT-SOURCE', 'ON');
     await send(source, 'HSET session user ann');
     await until('the key has arrived', async () => (await dcache.del('session')) === 1);
     await send(source, 'EXPIRE session 5000');

@@ -38,7 +38,10 @@ export function planLeases(name: string, text: string, entries: Entries): LeaseP
   const renewal: RegistryEntry[] = [[key, randomUUID()]];
   if (action === 'lease') {
     const isOn = (entries.get(`config:${name}`) ?? 'no') !== 'no';
-    return isOn ? { leases: held.length > 0 ? renewal : [] } : { value: 'yes', leases: renewal };
+    // The lease of a killed import would refuse other clients' writes even after its repetition has finished.
+    const replaced = isImportLease([key, '']) ? held.filter((each) => each[0] !== key && isImportLease(each)) : [];
+    const ended = replaced.map(([other]): RegistryEntry => [other, '']);
+    return isOn ? { leases: held.length > 0 ? [...ended, ...renewal] : [] } : { value: 'yes', leases: renewal };
   }
   if (!entries.has(key)) return { leases: [] };
   return action === 'renew' ? { leases: renewal } : planRelease(name, key, entries);

@@ -278,6 +278,12 @@ test('no other client writes while a replay pauses expiry, even after the comman
   expect([await target.set('lock', 'held'), await target.exists('overdue')]).toEqual(['OK', 0]);
 });
 
+test('other clients can write as soon as a killed replay has been repeated', async () => {
+  await (await startReplay()).kill();
+  await expectExit(0, ['restore', fileOf(aofOf(...OVERDUE)), '--replace']);
+  await expect.poll(() => target.set('lock', 'held').catch(String), { timeout: 5_000 }).toBe('OK');
+});
+
 test('RESTORE refuses a stream whose state it cannot keep, and a replay reports the change', async () => {
   const dump = Buffer.from(`${ENTRIES.stream.replace('\x01s', '')}\x0e\0${'\0'.repeat(8)}`, 'latin1');
   dump.writeBigUInt64LE(crc64(dump.subarray(0, -8)), dump.length - 8);
