@@ -22,6 +22,10 @@ export const FEATURE_VERSIONS = {
   reportedReads: 17,
   /** Commands on the whole keyspace lock their databases, and a staged batch may flush one (I190, I191). */
   databaseLocks: 17,
+  /** While an import pauses expiry, nodes refuse the writes of other clients (I195). */
+  exclusiveImports: 17,
+  /** The snapshot of a locked hash says how many of its fields have expired. */
+  expiredFieldCounts: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -16,8 +16,6 @@ import { SettingLease } from '../setting-lease.js';
 import type { TransferHost } from '../host.js';
 
 const SETTING = 'pause-expiry';
-/** The nodes that have this feature also keep other clients from writing. */
-const FEATURE = 'writtenJournals';
 /** How long the cluster may be unavailable, which covers a failover. */
 const MAX_WAIT_MS = 60_000;
 
@@ -50,8 +48,8 @@ export class ExclusiveImport {
   /** Changes nothing if it rejects. */
   static async begin(connection: Connection, host: TransferHost): Promise<ExclusiveImport> {
     const cluster = await retrying(() => fetchCaughtUpReport(connection));
-    if (!featuresOf(cluster.clusterVersion)[FEATURE]) {
-      const problem = `this replay must keep other clients from writing, which needs ${releaseOnAllNodes(FEATURE)}`;
+    if (!featuresOf(cluster.clusterVersion).exclusiveImports) {
+      const problem = `this replay must keep other clients from writing, which needs ${releaseOnAllNodes('exclusiveImports')}`;
       throw new DcacheError('INVALID_ARGUMENT', `${problem}; finish the upgrade, or import a snapshot`);
     }
     const lease = new SettingLease(SETTING, connection, cluster, IMPORT_HOLDER);

@@ -58,9 +58,9 @@ export class Decisions {
     });
   }
 
-  /** See `SnapshotReader`. The nodes that report reads can also decode that count. */
+  /** See `SnapshotReader`. */
   get omitsExpiredCount(): boolean {
-    return this.features?.().reportedReads === false;
+    return this.features?.().expiredFieldCounts === false;
   }
 
   /**
