@@ -286,8 +286,6 @@ export const LIMITS = {
   maxRedisUnsentBytes: 1 * MIB,
   /** Limits the bytes of names in one KEYS reply. */
   maxRedisKeysReplyBytes: 64 * MIB,
-  /** Limits the bytes of values in one MGET reply. */
-  maxRedisValuesReplyBytes: 256 * MIB,
   /** Limits the bytes queued on a data link that its socket has not accepted. Above this, the connection is closed. */
   maxLinkUnsentBytes: 128 * MIB,
   /**

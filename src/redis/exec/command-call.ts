@@ -44,8 +44,8 @@ export interface CallOptions {
   readonly yields?: readonly Buffer[] | undefined;
   /** The protocol at the time of the request, if the connection may have changed it since. */
   readonly protocol?: Protocol;
-  /** Replaces `runDirect` where each key gets a request of its own. */
-  readonly runPerKey?: typeof runDirect;
+  /** Replaces the function that follows the route `direct`. */
+  readonly runDirect?: typeof runDirect;
 }
 
 /** One command on its way to the node that owns its keys. */

@@ -53,7 +53,7 @@ function follow(route: Route, client: RedisClient, command: Command, args: Args,
       return command.run!(client, args);
     case 'request':
     case 'direct':
-      return (options?.runPerKey ?? runDirect)(requests, command, args, activity);
+      return (options?.runDirect ?? runDirect)(requests, command, args, activity);
     case 'single':
       return joinBatch(client, command, args, route.keys);
     case 'no-touch':

@@ -5,18 +5,14 @@
  */
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_SLICE } from '../../base/paced.js';
-import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
-import { isWrite, type KeyRequest } from '../../protocol/requests.js';
+import { type KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { Command } from '../definition/command.js';
 import type { ConnectionOrder } from '../ordering/connection-order.js';
 import type { Reply } from '../resp/replies.js';
 import { remoteContext, replyOf } from '../spec/handler.js';
-import { forEachKey, partialWriteError, writeEachKey } from './multi-key.js';
 
 /** The answer to a request, or the reason why it failed. */
 export type Outcome = KvAnswer | DcacheError;
@@ -99,57 +95,15 @@ export function runKeyless({ handler }: Command, args: readonly Buffer[]): Reply
 
 export type RequestSender = Pick<ConnectionOrder, 'execute'>;
 
-/** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
-export function runDirect(
-  store: RequestSender,
-  command: Command,
-  args: readonly Buffer[],
-  counter: LookupCounter,
-): Promise<Reply> {
-  const [, lastKey, keyStep] = command.keys;
-  if (lastKey !== -1 || args.length <= ITEMS_PER_SLICE) return runRequests(store, command, args, counter);
-  // The handler reports a key that lacks its value.
-  if (args.length % keyStep !== 0) return runRequests(store, command, args.slice(-1), counter);
-  return runInChunks(store, command, args, counter);
-}
-
-async function runRequests(
+/** Runs a direct command on one key. */
+export async function runDirect(
   store: RequestSender,
   command: Command,
   args: readonly Buffer[],
   counter: LookupCounter,
 ): Promise<Reply> {
   const requests = requestsOf(command, args);
-  const execute = (request: KeyRequest): Promise<KvAnswer> => store.execute(request);
-  const [first] = requests;
-  if (first !== undefined && requests.length === 1)
-    return replyFrom(command, args, [await execute(first).catch(asDcacheError)], counter);
-  return replyFrom(
-    command,
-    args,
-    await (first !== undefined && isWrite(first) ? writeEachKey : forEachKey)(requests, execute),
-    counter,
-  );
-}
-
-async function runInChunks(
-  store: RequestSender,
-  command: Command,
-  args: readonly Buffer[],
-  counter: LookupCounter,
-): Promise<Reply> {
-  const keyStep = command.keys[2];
-  const words = keyStep * LIMITS.maxRequestsPerRedisConnection;
-  let total: Reply = 0;
-  for (let from = 0; from < args.length; from += words) {
-    await yieldIfDue();
-    try {
-      const reply = await runRequests(store, command, args.slice(from, from + words), counter);
-      total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
-    } catch (error) {
-      if (from === 0 || !command.flags.includes('write')) throw error;
-      throw partialWriteError((args.length - from) / keyStep, args.length / keyStep, asDcacheError(error));
-    }
-  }
-  return total;
+  assert(requests.length <= 1, 'a direct command on one key is one atomic request');
+  const outcomes = requests[0] === undefined ? NO_OUTCOMES : [await store.execute(requests[0]).catch(asDcacheError)];
+  return replyFrom(command, args, outcomes, counter);
 }

@@ -31,9 +31,8 @@ import {
 } from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
 import type { RequestSender } from '../../requests/direct-command.js';
-import { forEachKey } from '../../requests/multi-key.js';
 import { mustCopy, joined, stringReply } from '../../resp/large-replies.js';
-import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
+import { isList, isPinned, OK, type PinnedReply, type Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
 import { compareAndSet, comparisonIndex, optionsBesideComparison } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
@@ -169,20 +168,14 @@ async function stringOf(
   throw outcome;
 }
 
-/**
- * Runs MGET key by key, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
- */
-function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[], counter: LookupCounter): Promise<Reply> {
-  const max = LIMITS.maxRedisValuesReplyBytes;
-  let bytes = 0;
-  const getOne = async (key: Buffer): Promise<ReturnType<typeof valueOf>> => {
-    const value = bytes > max ? null : await stringOf(sender, key, counter);
-    if (value !== null) bytes += value instanceof Uint8Array ? value.length : value.value.bytes;
-    if (bytes <= max) return value;
-    releaseRedisReply(value);
-    throw new CommandError(`ERR the values exceed ${max} bytes; request fewer keys at a time`);
-  };
-  return forEachKey(keys, getOne, releaseRedisReply);
+/** Runs an MGET of one key like a GET, which pins a large value. */
+async function getOne(
+  sender: RequestSender,
+  _: Command,
+  keys: readonly Buffer[],
+  counter: LookupCounter,
+): Promise<Reply> {
+  return [await stringOf(sender, arg(keys, 0), counter)];
 }
 
 /**
@@ -239,7 +232,7 @@ const MGET: Command = toCommand('string', {
   since: '1.0.0',
   usage: 'key [key ...]',
   summary: 'Returns the values of several keys',
-  run: async (client, keys) => withCopies(client, await runHandler(client, MGET, keys, { runPerKey: getEach })),
+  run: async (client, keys) => withCopies(client, await runHandler(client, MGET, keys, { runDirect: getOne })),
   isDirect: true,
   handler: getMany,
 });
