@@ -20,8 +20,11 @@ test.each([
   const pipeline = lines
     .map((line) => line.split(' '))
     .map((words) => `*${words.length}\r\n${words.map(bulk).join('')}`);
-  socket.send(pipeline.join('').repeat(ROUNDS));
-  for (let left = ROUNDS * lines.length; left > 0; left--) await socket.reply();
+  // Rounds that overlapped would share a request, which counts once for each of its keys.
+  for (let round = 0; round < ROUNDS; round++) {
+    socket.send(pipeline.join(''));
+    for (let left = lines.length; left > 0; left--) await socket.reply();
+  }
   const { busyKeys } = port.node.service.activity;
   busyKeys.rotate(10);
   expect(busyKeys.busiest.find(({ key }) => toLatin1(key) === 'hot')?.requests).toBeGreaterThanOrEqual(ROUNDS);
