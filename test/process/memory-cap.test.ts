@@ -79,13 +79,13 @@ scenario('a leader with a lower memory limit shrinks the store to it', async (sc
 
 scenario('an invalid memory limit is refused at startup', async (scenario) => {
   await scenario.plan('n1', 'n2', 'n3');
-  for (const [flag, value, reported] of [
+  for (const [flag, value, reported, others] of [
     ['max-memory', '12 parsecs', 'from 1mb to 16gb'],
     ['max-memory', '1kb', 'from 1mb to 16gb'],
     ['eviction', 'mru', 'noeviction, lru, ttl'],
-    ['eviction', 'lru', 'sets a limit'],
+    ['eviction', 'lru', 'nothing would ever be evicted', { 'max-memory': 'off' }],
   ] as const) {
-    const answer = await scenario.cli(scenario.startCommand('n1', { [flag]: value }));
+    const answer = await scenario.cli(scenario.startCommand('n1', { [flag]: value, ...others }));
     expect(answer.exitCode).toBe(5);
     expect(answer.stderr).toContain(`--${flag}`);
     expect(answer.stderr).toContain(reported);
