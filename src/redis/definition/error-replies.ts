@@ -8,6 +8,10 @@ import { asDcacheError } from '../../base/errors.js';
 import { errorReply, isList, type Reply } from '../resp/replies.js';
 import { CommandError, WRONG_TYPE } from './command.js';
 
+/** Some clients send every pipeline as a transaction, so its user may not know that it is one. */
+export const PIPELINE_HINT =
+  'If it need not be atomic, send a plain pipeline, such as pipeline(transaction=False) of redis-py';
+
 /** @param isWrite Whether the command may have changed something. */
 export function failureReply(error: unknown, isWrite: boolean): Reply {
   return errorReply(failureText(error, isWrite));

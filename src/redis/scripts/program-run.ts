@@ -186,8 +186,8 @@ export class ProgramRun {
   }
 }
 
-export function abortedResult(reason: string): ScriptReply {
-  return stoppedResult(`ERR ${reason}; nothing was changed`);
+export function abortedResult(reason: string, hint?: string): ScriptReply {
+  return stoppedResult(`ERR ${reason}; nothing was changed${hint === undefined ? '' : `. ${hint}`}`);
 }
 
 function stoppedResult(error: string): ScriptReply {

@@ -12,6 +12,7 @@ import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/trans
 import type { Script } from '../../protocol/requests.js';
 import type { ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
 import { inBucketOrder } from '../../core/store/staged/bucket-order.js';
+import { PIPELINE_HINT } from '../definition/error-replies.js';
 import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
 import { LimitExceeded } from '../executor/meter.js';
@@ -113,7 +114,8 @@ export class StagedRunner {
       }
       return withoutEffects(KILLED);
     } catch (error) {
-      return withoutEffects(abortResult(run, error));
+      const isTransaction = this.decoded !== undefined && 'count' in this.decoded && this.decoded.count > 1;
+      return withoutEffects(abortResult(run, error, isTransaction ? PIPELINE_HINT : undefined));
     }
   }
 
@@ -241,8 +243,8 @@ function* isOutdated(executor: StagedExecutor, { watched, yields = [] }: Encoded
   return hasChanged || isReservedForWaiters({ executor, watch: undefined }, yields);
 }
 
-function abortResult(run: ProgramRun, error: unknown): ScriptReply {
-  if (error instanceof LimitExceeded) return abortedResult(error.message);
+function abortResult(run: ProgramRun, error: unknown, limitHint: string | undefined): ScriptReply {
+  if (error instanceof LimitExceeded) return abortedResult(error.message, limitHint);
   if (!(error instanceof ScriptAborted)) return run.failure(error);
   const where = error.reason === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';
   return abortedResult(`the script takes too much ${error.reason}${where} and was stopped`);

@@ -70,7 +70,9 @@ describe('a staged program is stopped without effect', () => {
   });
 
   test('above the number of commands', () => {
-    expect(new StagedCache().limit({ maxItems: 1 }).list([], [['PING'], ['PING']])).toContain('more than 1 commands');
+    expect(new StagedCache().limit({ maxItems: 1 }).list([], [['PING'], ['PING']])).toMatch(
+      /more than 1 commands.*transaction=False/,
+    );
   });
 
   test('if a pop reads too much', () => {

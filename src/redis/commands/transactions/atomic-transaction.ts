@@ -6,7 +6,7 @@ import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/p
 import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { failureText } from '../../definition/error-replies.js';
+import { failureText, PIPELINE_HINT } from '../../definition/error-replies.js';
 import { isBlockingPop, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
 import { hasDatabaseLocks, inDatabaseWords } from '../../exec/keyspace-program.js';
@@ -56,10 +56,6 @@ export async function runAtomically(
   }
   return typeof outcome === 'string' || 'refusal' in outcome ? outcome : repliesOf(client, steps, outcome);
 }
-
-/** Some clients send every pipeline as a transaction, so its user may not know that it is one. */
-export const PIPELINE_HINT =
-  'If it need not be atomic, send a plain pipeline, such as pipeline(transaction=False) of redis-py';
 
 export function transactionFailure(error: DcacheError, isWrite: boolean): Reply {
   const text = failureText(error, isWrite);

@@ -10,11 +10,11 @@ import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-mem
 import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
+import { PIPELINE_HINT } from '../../definition/error-replies.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes } from '../../requests/unit-size.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
-import { PIPELINE_HINT } from './atomic-transaction.js';
 import { runTransaction } from './transaction.js';
 import { hasAbsence, readKeyState } from './watched-keys.js';
 
