@@ -39,7 +39,7 @@ export class VersionGate {
 
   /** Returns the rule whose feature the request needs and the cluster lacks. */
   unmetRule(request: KvRequest): GateRule | undefined {
-    for (const rule of this.rules) if (!this.features()[rule.feature] && rule.matches(request)) return rule;
+    for (const rule of this.rules) if (rule.matches(request) && !this.features()[rule.feature]) return rule;
     return undefined;
   }
 

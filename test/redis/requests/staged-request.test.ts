@@ -177,14 +177,14 @@ test.each(['SET k v; RPUSH l * ~ ~ ~; SADD s *', 'SADD s *'])(
   },
 );
 
-test('the scripts of a transaction share one copy of the KEYS result', async () => {
+test('a transaction is staged once, however many of its scripts call KEYS', async () => {
   await run('MSET *');
   routes = [];
   const scripts = Array.from({ length: 3 }, (_, i) => `EVAL return(#redis.call('KEYS','a${i + 1}???')) 1 k`);
   expect(
     await lastReply(client, 'MULTI', ...Array<string>(200).fill('EVAL return(1) 1 k'), ...scripts, 'EXEC'),
   ).toEqual([...Array<number>(200).fill(1), 500, 500, 500]);
-  expect(routes).not.toContain('staged');
+  expect(routes).toEqual(['step', 'staged']);
 });
 
 test('an unauthenticated client cannot send a request of the maximum size', async () => {

@@ -18,8 +18,8 @@ export const JOURNAL_MUTATIONS = [
     breaks: 'a release without written journals gets none of their messages',
     world: 'mixed',
     file: 'src/actors/ecc/open-groups.ts',
-    find: 'featuresOf(appliedVersion(parts.currentView))',
-    put: 'featuresOf(appliedVersion(parts.currentView) + 1)',
+    find: 'featuresOf(appliedVersion(parts.currentView)),\n    isUpToDate',
+    put: 'featuresOf(appliedVersion(parts.currentView) + 1),\n    isUpToDate',
   },
   {
     name: 'committed-before-the-flush',
