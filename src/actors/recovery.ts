@@ -14,6 +14,7 @@ import type { NodeId } from '../base/ids.js';
 import { type Logger, errorFields } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { Scheduler } from '../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 import { sameMember, type Group, type GroupMember } from '../core/cluster/map/cluster-map.js';
 import type { DataMessage, ShardReply } from '../core/replication/messages.js';
 import type { ReplicaSpec, PrimaryPartition, Replica } from '../core/replication/replica.js';
@@ -195,13 +196,16 @@ export class Recovery implements Rebuilder {
     this.needed.add(name);
     const segment = this.replica.state(position)?.store.table.maybe(number);
     if (segment !== undefined) this.reads.cache.awaited.add(segment);
-    this.rebuild(position, [number], 'background')
-      .then(
-        // Waiters resume now, because under memory pressure the segment may be dropped in the next iteration.
-        () => this.deps.onRebuiltForLearner(this.group.id),
-        (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'),
-      )
-      .finally(() => this.needed.delete(name));
+    detach(
+      this.rebuild(position, [number], 'background')
+        .then(
+          // Waiters resume now, because under memory pressure the segment may be dropped in the next iteration.
+          () => this.deps.onRebuiltForLearner(this.group.id),
+          (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'),
+        )
+        .finally(() => this.needed.delete(name)),
+      rethrow,
+    );
   }
 
   /** Called when a learner has installed a segment. */

@@ -12,6 +12,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { slotOf, type SlotRange } from '../base/slots.js';
+import { detach } from '../base/scheduling/detach.js';
 import { checkRequest } from '../protocol/check-request.js';
 import { checkWriteId, isRecordRequest } from '../protocol/completions.js';
 import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../protocol/databases.js';
@@ -212,9 +213,10 @@ export class RpcServer {
     timeoutMs: number,
     caller: Caller<KvAnswer>,
   ): void {
-    withValidDocument(request, this.normalizeDocument).then(
+    detach(
+      withValidDocument(request, this.normalizeDocument),
+      (error) => caller.onFailure(asDcacheError(error)),
       (valid) => this.dispatch(authContext, valid, timeoutMs, false, caller),
-      (error: unknown) => caller.onFailure(asDcacheError(error)),
     );
   }
 
@@ -428,7 +430,7 @@ export class RpcServer {
       }
       return false;
     } catch (error) {
-      caller.onFailure(asDcacheError(error));
+      caller.onFailure(this.errors.failureOf(error, false));
       return true;
     }
   }

@@ -12,6 +12,7 @@
 import { assert } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 import {
   type ClusterMap,
   codeOf,
@@ -485,7 +486,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     );
     this.stopped = this.hasFailed = true;
     this.restoredImages.onStale(what);
-    void Promise.resolve(this.checkpoints?.removeJournal()).then(() => this.fail(error));
+    detach(Promise.resolve(this.checkpoints?.removeJournal()), rethrow, () => this.fail(error));
   }
 
   // ------------------------------------------------------------------ time

@@ -10,6 +10,7 @@ import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
 import { flushPolicy } from '../base/scheduling/flush-policy.js';
 import { BUDGET_MS } from '../base/scheduling/work-queue.js';
+import { detach } from '../base/scheduling/detach.js';
 import type { LogContents } from '../core/raft/log-writes.js';
 import { WriteBehindLog } from '../core/raft/write-behind-log.js';
 import type { OpenLog } from '../platform/disk/lmdb/open-log.js';
@@ -81,7 +82,7 @@ async function openInThread(
   let isClosing = false;
   const log = new WriteBehindLog(contents, (write, onDurable) => {
     if (isClosing) return;
-    thread.ref.write(write).then(onDurable).catch(onFailure);
+    detach(thread.ref.write(write).then(onDurable), onFailure);
   });
   const close = (): Promise<void> => {
     isClosing = true;

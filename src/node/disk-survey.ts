@@ -5,6 +5,7 @@
  */
 import { featuresOf } from '../base/features.js';
 import { errorFields, type Logger } from '../base/log.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 import type { Member } from '../core/cluster/membership/members.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import type { NodeRegistry } from '../service/node-registry.js';
@@ -41,9 +42,12 @@ export class DiskSurvey {
 
   start(): void {
     this.timer = setTimeout(() => {
-      this.check()
-        .catch((error: unknown) => this.deps.logger.debug(errorFields(error), 'the survey of the disks is repeated'))
-        .finally(() => this.timer?.refresh());
+      detach(
+        this.check()
+          .catch((error: unknown) => this.deps.logger.debug(errorFields(error), 'the survey of the disks is repeated'))
+          .finally(() => this.timer?.refresh()),
+        rethrow,
+      );
     }, CHECK_MS).unref();
   }
 

@@ -10,6 +10,7 @@ import { assert } from '../base/assert.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
 import { isIncarnation } from '../base/ids.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { detach } from '../base/scheduling/detach.js';
 import { overdueFlushMs } from '../core/cluster/leases/ecc-timings.js';
 import type { GroupMember } from '../core/cluster/map/cluster-map.js';
 import type { Persist } from '../core/cluster/membership/members.js';
@@ -163,7 +164,7 @@ export class EccPlane implements NodePlane {
       openCoding: (k, m) => this.openCoding(k, m),
       submit: deps.submit,
       report: deps.report,
-      onSnapshotWritten: (written) => void control()?.snapshotWritten(written).catch(onFailure),
+      onSnapshotWritten: (written) => detach(control()?.snapshotWritten(written), onFailure),
       onFailure,
     });
   }
@@ -209,7 +210,7 @@ export class EccPlane implements NodePlane {
   async save(): Promise<void> {
     const { persistence } = this;
     if (!persistence.savesAtShutdown) return this.store.checkpoints?.removeJournal();
-    this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
+    detach(this.deps.control()?.stopHeartbeats(), this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());
     if (this.store.hasFailed) throw new Error('the store has failed, so some values may not have been written');

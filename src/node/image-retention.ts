@@ -4,6 +4,7 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 import { QuarantineDir } from '../platform/disk/quarantine-dir.js';
 import type { ValueFolder } from '../platform/disk/value-folder.js';
 
@@ -46,15 +47,18 @@ export class ImageRetention {
     const { values, logger } = this.deps;
     this.state = 'pending';
     this.timer = setInterval(() => this.check(), CHECK_MS).unref();
-    void this.enqueue(async () => {
-      for (const folder of await this.folder.kept()) {
-        logger.warn(
-          { folder },
-          'value files that were set aside still use disk space; remove them when they are no longer needed',
-        );
-      }
-      await this.folder.hold(await values.files());
-    });
+    detach(
+      this.enqueue(async () => {
+        for (const folder of await this.folder.kept()) {
+          logger.warn(
+            { folder },
+            'value files that were set aside still use disk space; remove them when they are no longer needed',
+          );
+        }
+        await this.folder.hold(await values.files());
+      }),
+      rethrow,
+    );
   }
 
   /** @param reason Completes the sentence "files of values are set aside, because ...". */
@@ -101,7 +105,10 @@ export class ImageRetention {
   private release(): void {
     this.state = 'released';
     clearInterval(this.timer);
-    void this.enqueue(() => this.folder.release());
+    detach(
+      this.enqueue(() => this.folder.release()),
+      rethrow,
+    );
   }
 
   /** Logs a failure of the task, so callers may ignore the result. */

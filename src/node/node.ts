@@ -9,6 +9,7 @@ import { asDcacheError, isInternalError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { sharedLiveness, TIMER } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { detach } from '../base/scheduling/detach.js';
 import { stopsAllMembers } from '../core/cluster/membership/machines.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { type Health, type HttpServer, startHttpServer } from '../net/http/http-server.js';
@@ -21,6 +22,7 @@ import { installKernels } from '../platform/system/kernels.js';
 import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
+import { isProgrammingError } from '../service/containment/internal-errors.js';
 import type { NodeConfig } from './config/config.js';
 import { checkNodePorts, withAuthRule } from './exposure.js';
 import { registerContainmentGauges, registerGauges } from './monitoring/gauges.js';
@@ -188,6 +190,12 @@ export class Node {
     );
   }
 
+  /** No code drops a promise (I200), so an error has interrupted its caller. A failure that was meant for that caller harms nobody. */
+  onOrphanedRejection(reason: unknown): void {
+    if (isProgrammingError(reason)) this.fail(reason);
+    else this.logger.warn(errorFields(reason), 'work has failed after an internal error had interrupted its caller');
+  }
+
   /** Ends the node without a handover. After an internal error it first saves what is not suspect. `stop` awaits that. */
   fail(error: unknown): void {
     if (this.stopping !== undefined) {
@@ -203,7 +211,9 @@ export class Node {
       () => this.release(isBug && this.config.ecc !== undefined),
       () => undefined,
     );
-    this.stopping.catch((unclean: unknown) => this.logger.error(errorFields(unclean), 'the node did not stop cleanly'));
+    detach(this.stopping, (unclean: unknown) =>
+      this.logger.error(errorFields(unclean), 'the node did not stop cleanly'),
+    );
     this.parts.listener.onFailure(asDcacheError(error));
   }
 

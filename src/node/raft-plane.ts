@@ -10,6 +10,7 @@ import { storeToCut } from '../actors/raft-mode/store-to-cut.js';
 import { Captures } from '../actors/snapshots/capture.js';
 import { DcacheError } from '../base/errors.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { detach } from '../base/scheduling/detach.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { observeCompletions } from '../core/store/completions/completion-table.js';
 import { STREAM_NUMBERS } from '../protocol/write-ids.js';
@@ -105,7 +106,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       logger: logger.child('data'),
       onSnapshotWritten: (written) => {
-        control()?.snapshotWritten(written).catch(onFailure);
+        detach(control()?.snapshotWritten(written), onFailure);
       },
       onFailure,
     });

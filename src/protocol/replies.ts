@@ -228,6 +228,11 @@ export interface Caller<Reply = KvReply> {
   /** Reports a failure. The error's `outcome` says whether the request may have had an effect. */
   onFailure(error: DcacheError): void;
   /**
+   * Reports that an internal error may have interrupted `onReply` or `onFailure`, so that the client would wait in vain.
+   * A caller without it gets `onFailure` instead, which it must ignore if it has replied.
+   */
+  onReplyLost?(): void;
+  /**
    * Reports that a write has its position in a log of this node, so that anything decided later is ordered after it.
    * Not every path calls it.
    */

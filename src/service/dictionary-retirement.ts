@@ -3,6 +3,7 @@
  * (I70). Any node may receive the flush, so it counts the flush in the registry, and the Raft leader acts on that.
  */
 import { DcacheError, reasonOf } from '../base/errors.js';
+import { detach } from '../base/scheduling/detach.js';
 import { FLUSH_COUNT } from '../core/cluster/dictionaries/dictionaries.js';
 import { ALL_DATABASES } from '../protocol/databases.js';
 import type { Caller } from '../protocol/replies.js';
@@ -29,7 +30,7 @@ export function afterRetirement<Reply extends { readonly type: string }>(
   };
   return {
     onReply: (reply) =>
-      reply.type === 'flush' ? void retire().then(() => caller.onReply(reply), onError) : caller.onReply(reply),
+      reply.type === 'flush' ? detach(retire(), onError, () => caller.onReply(reply)) : caller.onReply(reply),
     onFailure: (error) => caller.onFailure(error),
   };
 }

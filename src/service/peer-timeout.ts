@@ -1,5 +1,6 @@
 /** Implements a timeout that tells a busy node from a hung one. */
 import type { Scheduler } from '../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 
 /** Sends a node a request that waits for no backlog, and resolves with whether it was answered. */
 export type Probe = () => Promise<boolean>;
@@ -15,7 +16,7 @@ export function afterSilence(scheduler: Scheduler, ms: number, probe: Probe | un
   let isCancelled = false;
   const check = (): void => {
     let isAlive = false;
-    void probe().then((isAnswered) => (isAlive = isAnswered));
+    detach(probe(), rethrow, (isAnswered) => (isAlive = isAnswered));
     const decide = (): void => {
       if (isCancelled) return;
       if (isAlive && (leftMs -= ms) >= ms) cancel = scheduler.after(probeMs, check);

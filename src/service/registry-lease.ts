@@ -5,6 +5,7 @@
  */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { detach, rethrow } from '../base/scheduling/detach.js';
 
 export const REGISTRY_LEASE_MS = 1_000;
 /** A change waits this much longer, because the clocks of nodes run at different rates. */
@@ -39,7 +40,7 @@ export class RegistryLease {
     const ageMs = Math.max(performance.now() - monotonicMs, Date.now() - wallMs);
     if (ageMs < REGISTRY_LEASE_MS / 2) return undefined;
     if (ageMs >= REGISTRY_LEASE_MS) return this.untilRenewed();
-    void this.renew();
+    detach(this.renew(), rethrow);
     return undefined;
   }
 

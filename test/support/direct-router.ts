@@ -12,7 +12,7 @@ export class DirectRouter extends RequestRouter<RequestRouterDeps> {
   readonly notServing = undefined;
   readonly shortage = undefined;
   protected readonly unservedError = undefined;
-  protected readonly route: (pending: PendingRequest) => void;
+  protected readonly dispatch: (pending: PendingRequest) => void;
 
   constructor(scheduler: Scheduler, execute: (pending: PendingRequest) => void) {
     super(
@@ -23,7 +23,7 @@ export class DirectRouter extends RequestRouter<RequestRouterDeps> {
       },
       MAX_BACKOFF_MS,
     );
-    this.route = execute;
+    this.dispatch = execute;
   }
 
   protected keyOf(): Uint8Array {

@@ -8,6 +8,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import {
   type Dictionaries,
   type DictionaryCommand,
@@ -201,7 +202,7 @@ export class DictionaryTrainer {
     if (this.trial !== undefined || this.tryRetire()) return;
     const { open } = this.deps.dictionaries();
     if (!this.deps.isOn && open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
-    if (this.isTrialDue()) void this.startTrial([]);
+    if (this.isTrialDue()) detach(this.startTrial([]), rethrow);
   }
 
   /** Starts over after a retirement, and rests after a dictionary that this node has been sampled for. */
@@ -242,11 +243,9 @@ export class DictionaryTrainer {
     this.isTrialRequested = false;
     if (this.peers === undefined || scheduler.nowMs() < this.nextRequestMs || !this.isTrialDue()) return;
     this.nextRequestMs = scheduler.nowMs() + timings.changedMs;
-    this.peers
-      .requestTrial()
-      .catch((error: unknown) =>
-        logger.info(errorFields(error), 'the leader could not be asked to train a dictionary'),
-      );
+    detach(this.peers.requestTrial(), (error: unknown) =>
+      logger.info(errorFields(error), 'the leader could not be asked to train a dictionary'),
+    );
   }
 
   private maybeWarn(): void {

@@ -10,6 +10,7 @@ import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import { DcacheError } from '../../base/errors.js';
 import type { ClusterId } from '../../base/ids.js';
 import type { Prng } from '../../base/prng.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { describeBelowMinimum, type VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { WorkerLocations } from '../../core/cluster/membership/machines.js';
@@ -353,7 +354,7 @@ export class Participant {
     const { transport, traffic } = this.deps;
     transport.send(messages.filter((each) => each.type !== 'snapshot' && !this.membership.isTooNewForReceiver(each)));
     this.ecc?.onRaftSends();
-    for (const message of messages) if (message.type === 'snapshot') void traffic.send(message);
+    for (const message of messages) if (message.type === 'snapshot') detach(traffic.send(message), rethrow);
   }
 
   private onSoftState(softState: SoftState): void {

@@ -60,8 +60,8 @@ export class Outcomes implements OutcomeObserver {
     return failure;
   }
 
-  onListenerError(error: unknown): void {
-    this.deps.errors.onRequestError(error);
+  get errors(): InternalErrors {
+    return this.deps.errors;
   }
 
   private countFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {

@@ -7,7 +7,7 @@
  * through this one.
  */
 import { assert } from '../../base/assert.js';
-import { DcacheError } from '../../base/errors.js';
+import { DcacheError, internalFailure } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { IndexedSet } from '../../base/indexed-set.js';
 import { LIMITS } from '../../base/limits.js';
@@ -17,9 +17,10 @@ import type { WriteAttempt, WriteId } from '../../protocol/write-ids.js';
 import { type Caller, type KvReply, releaseReply } from '../../protocol/replies.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { KvRequest } from '../../protocol/requests.js';
-import { isMessage, isStaged } from '../../protocol/programs.js';
+import { isMessage, isStaged, mayHaveEffect } from '../../protocol/programs.js';
 import { NO_INVALIDATIONS } from '../../core/store/watch/invalidations.js';
 import type { KvAnswer } from '../../service/ask.js';
+import type { InternalErrors } from '../../service/containment/internal-errors.js';
 import { isTransition, type RequestStage } from './request-stages.js';
 
 /** Observes a request's outcome before the listener does. */
@@ -27,12 +28,13 @@ export interface OutcomeObserver {
   onReply(pending: PendingRequest, answer: KvAnswer): void;
   /** Returns the error for the listener. */
   onFailure(pending: PendingRequest, error: DcacheError): DcacheError;
-  /** Called when the listener has thrown, which must not interrupt the executor. */
-  onListenerError(error: unknown): void;
+  readonly errors: InternalErrors;
 }
 
 /** The set of in-flight requests that a request belongs to. */
 export interface RequestSet {
+  readonly errors: InternalErrors;
+  /** Releases what the request holds. It may be called again. */
   onSettled(pending: PendingRequest, reply?: KvReply): void;
   /** Returns whether a write with an ID continues despite the failure. */
   tryRecover(pending: PendingRequest, failure: DcacheError): boolean;
@@ -121,6 +123,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   protected abstract answered(answer: KvAnswer): void;
   protected abstract refused(error: DcacheError): void;
+  /** See `Caller`. */
+  abstract onReplyLost(): void;
 
   get settled(): boolean {
     return this.stage === 'settled';
@@ -149,16 +153,37 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** Settles the request with its reply. A reply that is a refusal makes the request fail. */
   done(reply: KvReply): void {
     if (this.stage === 'settled') return releaseReply(reply);
-    this.stage = 'settled';
-    this.owner?.onSettled(this, reply);
-    this.deliver(reply);
+    this.end(reply);
   }
 
   failed(error: DcacheError): void {
     if (this.settled || (this.attempt !== undefined && this.owner?.tryRecover(this, error) === true)) return;
+    this.end(error);
+  }
+
+  /** Fails the request, whose work has thrown. Its stage tells whether a bug has left the outcome unknown (I163). */
+  interrupt(thrown: unknown): void {
+    this.failed(this.errorsOrThrow(thrown).failureOf(thrown, this.mayHaveApplied && mayHaveEffect(this.request)));
+  }
+
+  /** The one place where a request ends. An error here must not interrupt its executor, or leave its client waiting (I201). */
+  private end(outcome: KvReply | DcacheError): void {
     this.stage = 'settled';
-    this.owner?.onSettled(this);
-    this.replyWithFailure(error);
+    try {
+      this.owner?.onSettled(this, outcome instanceof DcacheError ? undefined : outcome);
+      this.deliver(outcome);
+    } catch (error) {
+      this.onReplyLost();
+      this.errorsOrThrow(error).onRequestError(error);
+      this.owner?.onSettled(this);
+    }
+  }
+
+  /** A request that nobody has accepted yet leaves the error to the boundary of its listener. */
+  private errorsOrThrow(error: unknown): InternalErrors {
+    const errors = (this.owner ?? this.observer)?.errors;
+    if (errors === undefined) throw error;
+    return errors;
   }
 
   onPlaced(): void {
@@ -212,7 +237,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
       clientNumber: this.clientNumber,
       hasDeadline: this.hasDeadline,
       onReply: (reply) => this.deliver(reply),
-      onFailure: (error) => this.replyWithFailure(error),
+      onFailure: (error) => this.deliver(error),
+      onReplyLost: () => this.onReplyLost(),
       onPlaced: () => {
         if (!this.hasLogPosition) this.onPlaced();
       },
@@ -222,36 +248,16 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     return successor;
   }
 
-  private deliver(reply: KvReply): void {
-    if (reply.type === 'rejected') return this.replyWithFailure(new DcacheError(reply.code, reply.message));
-    const { observer } = this;
-    if (observer === undefined) return this.answered(reply);
-    try {
-      observer.onReply(this, reply);
-      this.answered(reply);
-    } catch (error) {
-      this.onListenerError(observer, error);
+  private deliver(outcome: KvReply | DcacheError): void {
+    if (outcome instanceof DcacheError) {
+      if (this.retries?.tryRetry(this, outcome) !== true)
+        this.refused(this.observer?.onFailure(this, outcome) ?? outcome);
+    } else if (outcome.type === 'rejected') this.deliver(new DcacheError(outcome.code, outcome.message));
+    else {
+      this.observer?.onReply(this, outcome);
+      this.answered(outcome);
     }
   }
-
-  private replyWithFailure(error: DcacheError): void {
-    if (this.retries?.tryRetry(this, error) === true) return;
-    const { observer } = this;
-    if (observer === undefined) return this.refused(error);
-    try {
-      this.refused(observer.onFailure(this, error));
-    } catch (thrown) {
-      this.onListenerError(observer, thrown);
-    }
-  }
-
-  private onListenerError(observer: OutcomeObserver, error: unknown): void {
-    observer.onListenerError(error);
-    this.onReplyLost();
-  }
-
-  /** Called when an internal error has interrupted `answered` or `refused`, so that the client may wait in vain. */
-  onReplyLost(): void {}
 }
 
 export function keyLocked(): DcacheError {
@@ -286,6 +292,11 @@ class RelayedRequest extends PendingRequest {
   protected refused(error: DcacheError): void {
     this.caller.onFailure(error);
   }
+
+  onReplyLost(): void {
+    if (this.caller.onReplyLost !== undefined) this.caller.onReplyLost();
+    else this.caller.onFailure(internalFailure(mayHaveEffect(this.request)));
+  }
 }
 
 /**
@@ -318,6 +329,7 @@ const SWEEP_MS = 20;
 const minWaitMs = (timeoutMs: number): number => Math.min(250, timeoutMs / 4);
 
 export interface PendingRequestsDeps {
+  readonly errors: InternalErrors;
   /** It is called only for requests that have an `attempt`. */
   readonly doubts?: Pick<RequestSet, 'onSettled' | 'tryRecover'> | undefined;
   /** Returns the error for a request whose deadline has passed. */
@@ -333,6 +345,7 @@ export interface PendingRequestsDeps {
  * when its queue has stopped advancing (I89).
  */
 export class PendingRequests implements RequestSet {
+  readonly errors: InternalErrors;
   private readonly scheduler: Scheduler;
   private readonly open = new IndexedSet<PendingRequest>();
   private openBytes = 0;
@@ -347,6 +360,7 @@ export class PendingRequests implements RequestSet {
   constructor(scheduler: Scheduler, deps: PendingRequestsDeps) {
     this.scheduler = scheduler;
     this.deps = deps;
+    this.errors = deps.errors;
   }
 
   /** The requests in flight. The array is borrowed, as with IndexedSet. */
@@ -445,10 +459,11 @@ export class PendingRequests implements RequestSet {
   }
 
   onSettled(settled: PendingRequest, reply?: KvReply): void {
+    if (this.open.delete(settled)) {
+      this.openBytes -= settled.bytes;
+      if (settled.hasDeadline) this.withDeadline--;
+    }
     if (settled.attempt !== undefined) this.deps.doubts?.onSettled(settled, reply);
-    this.open.delete(settled);
-    this.openBytes -= settled.bytes;
-    if (settled.hasDeadline) this.withDeadline--;
     settled.window?.release(settled);
     if (reply !== undefined) this.oldestAnswered = Math.min(this.oldestAnswered || settled.serial, settled.serial);
     if (this.onEmpty !== undefined && this.open.size === 0) this.onEmpty();

@@ -3,7 +3,7 @@
  * requests while no node can take them, forwards them to the node that can, reroutes them after a refusal, and fails
  * them at their deadline.
  */
-import { DcacheError } from '../../base/errors.js';
+import { DcacheError, internalFailure } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
@@ -74,6 +74,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         unpark: () => this.unpark(),
       });
     this.pending = new PendingRequests(deps.scheduler, {
+      errors: deps.containment.errors,
       doubts: this.doubts,
       deadlineError: (pending) => this.withAdvice(this.deadlineError(pending)),
       isResponsive: (address) => deps.forwarder.isResponsive?.(address) === true,
@@ -91,6 +92,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         else this.route(pending);
       },
     });
+    deps.containment.errors.onFatal(() => this.failForGood());
   }
 
   /** The reason why this node cannot serve now, or undefined if it can. */
@@ -99,7 +101,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   abstract get shortage(): DcacheError | undefined;
   /** The error for a request that no node took while this node could not serve. */
   protected abstract get unservedError(): DcacheError | undefined;
-  protected abstract route(pending: PendingRequest): void;
+  protected abstract dispatch(pending: PendingRequest): void;
   /** See `WritesInDoubtDeps`. */
   protected abstract keyOf(request: KvRequest): Uint8Array;
   protected abstract logOf(key: Uint8Array): number;
@@ -160,15 +162,23 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         false,
         onBehalfOf(parent ? [parent] : NO_ITEMS, { onReply, onFailure }),
       );
-      try {
-        if (subrequest !== undefined) this.route(subrequest);
-      } catch (error) {
-        // A defect in the middle of a change must stop the node, and not only reject this promise.
-        this.deps.scheduler.soon(() => {
-          throw error;
-        });
-      }
+      if (subrequest !== undefined) this.route(subrequest);
     });
+  }
+
+  /** The boundary of routing, which changes no data. A primary contains the errors of its changes itself (I164). */
+  protected route(pending: PendingRequest): void {
+    try {
+      this.dispatch(pending);
+    } catch (error) {
+      pending.interrupt(error);
+    }
+  }
+
+  /** Any request in flight may have caused the error that ends this node, so none is left to be sent to another (I202). */
+  private failForGood(): void {
+    this.draining = true;
+    this.pending.failAll(({ mayHaveApplied, request }) => internalFailure(mayHaveApplied && mayHaveEffect(request)));
   }
 
   /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */

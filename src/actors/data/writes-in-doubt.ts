@@ -7,6 +7,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach } from '../../base/scheduling/detach.js';
 import {
   decodeReply,
   decodeResolution,
@@ -117,7 +118,7 @@ export class WritesInDoubt {
     this.doubts.set(pending, doubt);
     this.addBarrier(doubt);
     // The caller may be in the middle of applying a map.
-    this.deps.scheduler.soon(() => void this.resolve(doubt, attempt));
+    this.deps.scheduler.soon(() => detach(this.resolve(doubt, attempt), (error) => doubt.pending.interrupt(error)));
     return doubt;
   }
 
@@ -135,7 +136,7 @@ export class WritesInDoubt {
       this.count('unknown');
       return false;
     }
-    this.detach(doubt);
+    this.takeOver(doubt);
     doubt.failure ??= failure;
     return true;
   }
@@ -158,7 +159,7 @@ export class WritesInDoubt {
     if (reply === undefined || !needsRelease(reply) || this.deps.isDraining()) return;
     const release = recordRequest('release', attempt.id, this.deps.keyOf(request));
     // If the release fails, the record is acknowledged or expires like any other.
-    this.deps.scheduler.soon(() => void this.deps.send(release, LIMITS.defaultRequestTimeoutMs).catch(asDcacheError));
+    this.deps.scheduler.soon(() => detach(this.deps.send(release, LIMITS.defaultRequestTimeoutMs), asDcacheError));
   }
 
   /** Call it when keys have moved to other logs. */
@@ -166,7 +167,6 @@ export class WritesInDoubt {
     for (const doubt of this.doubts.values()) this.addBarrier(doubt);
   }
 
-  /** Never rejects. */
   private async resolve(doubt: Doubt, attempt: WriteAttempt): Promise<void> {
     const { deps } = this;
     const request = recordRequest('resolve', attempt.id, doubt.key);
@@ -192,7 +192,7 @@ export class WritesInDoubt {
     if (resolution.type === 'applied') return this.answer(doubt, keptReply ? decodeReply(keptReply) : resolution.reply);
     if (!attempt.isCoveredBy(resolution.completeForMs, nowMs, deps.wallMs())) return this.giveUp(doubt);
     this.count('not_applied');
-    const pending = this.detach(doubt);
+    const pending = this.takeOver(doubt);
     pending.enter('accepted');
     const timeouts = (this.timeouts.get(pending.request) ?? 0) + Number(doubt.failure?.code === 'DEADLINE_EXCEEDED');
     this.timeouts.set(pending.request, timeouts);
@@ -210,12 +210,14 @@ export class WritesInDoubt {
     const { request } = doubt.pending;
     if (request.type === 'flush' && reply.type === 'flush' && reply.nextTag !== undefined) {
       if (request.writeId !== undefined) return this.giveUp(doubt);
-      void this.resumeFlush(this.detach(doubt), { ...request, fromTag: reply.nextTag }, reply.removed);
+      const pending = this.takeOver(doubt);
+      const resumed = this.resumeFlush(pending, { ...request, fromTag: reply.nextTag }, reply.removed);
+      detach(resumed, (error) => pending.interrupt(error));
     } else doubt.pending.done(reply);
     this.count('applied');
   }
 
-  /** Continues a flush where its last recorded step ended (I83 d). Never rejects. */
+  /** Continues a flush where its last recorded step ended (I83 d). */
   private async resumeFlush(pending: PendingRequest, rest: KvRequest, removed: number): Promise<void> {
     this.onSettled(pending);
     const outcome = await this.deps.send(rest, pending.timeoutMs, pending).catch(asDcacheError);
@@ -234,7 +236,7 @@ export class WritesInDoubt {
   }
 
   /** Settles the original attempt, whose executor then drops it, and returns the request that replaces it. */
-  private detach(doubt: Doubt): PendingRequest {
+  private takeOver(doubt: Doubt): PendingRequest {
     if (doubt.failure !== undefined) return doubt.pending;
     this.doubts.delete(doubt.pending);
     doubt.pending = this.deps.renew(doubt.pending, 'in-doubt');

@@ -6,9 +6,10 @@
  * WRONG_NODE, and the sender reroutes. While a partition has no primary, requests wait for a map change, unless too few
  * nodes are up.
  */
-import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
+import { DcacheError, type ErrorCode } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { SLOT_COUNT, slotOf, keyInSlot } from '../../base/slots.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { lossCountOf } from '../../core/cluster/loss/losses.js';
 import {
   groupOf,
@@ -242,11 +243,12 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return (this.map.reshape?.migration?.phase ?? 'copying') !== 'copying';
   }
 
-  protected route(pending: PendingRequest): void {
+  protected dispatch(pending: PendingRequest): void {
     const { request } = pending;
     if (this.refuseIfQuarantined(pending)) return;
     if (this.routes.length === 0) return this.park(pending);
-    if (!('key' in request) && request.partition === undefined) return void this.routeToAll(pending);
+    if (!('key' in request) && request.partition === undefined)
+      return detach(this.routeToAll(pending), (error) => pending.interrupt(error));
     const route = this.routeOf(request);
     if (route !== undefined) this.take(pending, route);
     else if (this.slots.version > 0 || 'key' in request || (request.partition ?? 0) >= SLOT_COUNT)
@@ -262,7 +264,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return this.importRoutes.find(({ name }) => name.group === target.group && name.position === target.position);
   }
 
-  /** Sends the request to every partition. Never rejects. */
+  /** Sends the request to every partition. */
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
     const partitions: Partitions = {
@@ -273,17 +275,13 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
         (this.hash ??= new SipKeyHash(seedOfCluster(this.view?.clusterId ?? ''))).keyTag(key, 0, key.length),
     };
     const isLate = (): boolean => this.deps.scheduler.nowMs() >= pending.deadlineMs - pending.timeoutMs / 2;
-    try {
-      if (request.writeId !== undefined)
-        throw new DcacheError('INVALID_ARGUMENT', 'a flush with a write ID must name a partition');
-      if (request.type === 'count') pending.done(await countAll(partitions, request));
-      else if (request.type === 'scan') pending.done(await scanAll(partitions, request, isLate));
-      else if (request.type === 'flush') {
-        pending.enter('applying');
-        pending.done(await flushAll(partitions, request));
-      }
-    } catch (error) {
-      pending.failed(asDcacheError(error));
+    if (request.writeId !== undefined)
+      throw new DcacheError('INVALID_ARGUMENT', 'a flush with a write ID must name a partition');
+    if (request.type === 'count') pending.done(await countAll(partitions, request));
+    else if (request.type === 'scan') pending.done(await scanAll(partitions, request, isLate));
+    else if (request.type === 'flush') {
+      pending.enter('applying');
+      pending.done(await flushAll(partitions, request));
     }
   }
 

@@ -1,5 +1,6 @@
 /** Passes each event of the control side to the part of the shard store that it concerns. */
 import { assertNever } from '../../base/assert.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { Compression } from '../compression/compression.js';
@@ -48,7 +49,7 @@ export function onControlEvent(store: EventTargets, event: ControlEvent): void {
     case 'awaiting-room':
       return store.roomRequests.onAwaitingRoom(event.groups);
     case 'snapshot-due':
-      void store.mapLog.cut();
+      detach(store.mapLog.cut(), rethrow);
       return;
     case 'users':
       return; // The listeners handle it.

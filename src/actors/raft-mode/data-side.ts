@@ -9,6 +9,7 @@ import { InvariantViolation } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { DcacheError } from '../../base/errors.js';
 import { AsyncJob } from '../../base/scheduling/jobs.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import {
   applyDictionaryCommand,
   type Dictionaries,
@@ -141,7 +142,7 @@ export class DataSide {
         return;
       case 'snapshot-due':
         if (recovery.isSuspect) this.deps.onSnapshotWritten(undefined);
-        else if (this.cutGeneration !== recovery.generation) void this.cut();
+        else if (this.cutGeneration !== recovery.generation) detach(this.cut(), rethrow);
         return;
       case 'users':
         return; // The listeners handle it.
@@ -181,7 +182,7 @@ export class DataSide {
     if (!isLast) return this.recovery.continueReplay();
     this.recovery.onReplayed();
     // The next start or replay then begins after the void writes.
-    if (!this.deps.stateMachine.verdicts.isEmpty) void this.cut();
+    if (!this.deps.stateMachine.verdicts.isEmpty) detach(this.cut(), rethrow);
   }
 
   private startRestore(snapshot: SnapshotToRestore): void {

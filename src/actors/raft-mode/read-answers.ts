@@ -70,7 +70,7 @@ export class ReadAnswers {
     try {
       this.answerFromStore(read);
     } catch (error) {
-      read.failed(this.deps.errors.failureOf(error, read.mayHaveApplied));
+      read.interrupt(error);
     }
   }
 

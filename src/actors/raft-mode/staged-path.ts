@@ -9,6 +9,7 @@ import type { Metrics } from '../../base/metrics.js';
 import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { inSlices } from '../../base/scheduling/slices.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { type Completion, completionsOf } from '../../protocol/completions.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
 import type { DatabasePart } from '../../core/store/overlay/locked-databases.js';
@@ -112,13 +113,18 @@ export class StagedPath {
 
   /** @param pending A staged program with a confirmed read index. */
   add(pending: PendingScript): void {
-    void this.enqueue({ pending, claim: new ExecutionClaim(this.deps.memory, pending, this.deps.scheduler) });
+    this.enqueue({ pending, claim: new ExecutionClaim(this.deps.memory, pending, this.deps.scheduler) });
   }
 
-  private async enqueue({ pending, claim }: Program): Promise<void> {
-    await claim.acquire();
-    this.queue.push({ pending, claim });
-    this.onProgress();
+  private enqueue({ pending, claim }: Program): void {
+    const onError = (error: unknown): void => {
+      pending.interrupt(error);
+      claim.release();
+    };
+    detach(claim.acquire(), onError, () => {
+      this.queue.push({ pending, claim });
+      this.onProgress();
+    });
   }
 
   /** Returns whether a write or script has been parked, because it names a locked key. */
@@ -153,18 +159,26 @@ export class StagedPath {
     for (const [id, { isResolved }] of store.batches.all) {
       const isOrphan = ![...locks.holders].some(({ batch }) => batch === id);
       if ((isResolved || isOrphan) && !this.applying.has(id) && !deps.errors.isPaused('batches'))
-        void this.finish(id, term);
+        // The store has the batch's progress, so the next call takes it up again.
+        detach(this.finish(id, term), (error) => {
+          this.applying.delete(id);
+          deps.errors.record(error);
+        });
     }
     while (this.flushes.every(({ settled }) => settled)) {
       const program = this.queue.shift();
       if (program === undefined) return;
-      void this.complete({ ...program, holder: locks.open(), term });
+      const running = { ...program, holder: locks.open(), term };
+      detach(this.complete(running), (error) => {
+        running.pending.interrupt(error);
+        this.release(running);
+      });
     }
   }
 
-  /** Settles the request, or returns it to the router. Never rejects. */
+  /** Settles the request, or returns it to the router. */
   private async complete(running: Running): Promise<void> {
-    const { scheduler, locks, errors } = this.deps;
+    const { scheduler } = this.deps;
     const { pending, holder } = running;
     let reservedKey: Uint8Array | undefined;
     let needsMemory = false;
@@ -179,23 +193,26 @@ export class StagedPath {
           reservedKey = error.key;
           break;
         }
-        const failure = error instanceof Conflict ? undefined : errors.failureOf(error, pending.mayHaveApplied);
-        if (failure !== undefined) pending.failed(failure);
+        if (!(error instanceof Conflict)) pending.interrupt(error);
         failedMs = scheduler.nowMs() - startMs;
         holder.batch = undefined;
         if (holder.isWounded) this.releaseWaiters();
-        if (failure === undefined) await this.sleep(RETRY_MS);
+        if (error instanceof Conflict) await this.sleep(RETRY_MS);
       }
     }
-    locks.release(holder);
-    running.claim.release();
-    this.releaseWaiters();
+    this.release(running);
     scheduler.soon(() => {
       if (reservedKey !== undefined) this.deps.reserved.waits.park(pending, reservedKey);
-      else if (needsMemory) void this.enqueue(running);
+      else if (needsMemory) this.enqueue(running);
       else if (!pending.settled) this.deps.route(pending);
       this.onProgress();
     });
+  }
+
+  private release({ holder, claim }: Running): void {
+    this.deps.locks.release(holder);
+    claim.release();
+    this.releaseWaiters();
   }
 
   /** Returns the program's reply. Rejects with a Conflict if it may be repeated. */
@@ -316,7 +333,7 @@ export class StagedPath {
     if (this.damaged.has(holder)) throw internalFailure(true);
   }
 
-  /** Applies a batch, after aborting it unless it has an outcome. Never rejects. */
+  /** Applies a batch, after aborting it unless it has an outcome. */
   private async finish(id: string, term: number): Promise<void> {
     const { deps } = this;
     this.applying.add(id);
@@ -498,7 +515,7 @@ export class StagedPath {
     for (const pending of waiting) this.deps.route(pending);
     if (waiting.length === 0 || this.deps.term() === 0) return;
     this.yielding++;
-    void this.log([]).then(() => {
+    detach(this.log([]), rethrow, () => {
       this.yielding--;
       this.wakeSleepers();
     });

@@ -8,6 +8,7 @@ import { asDcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { type JobHandle, type JobProgress, type JobState, SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { Replica } from '../../core/replication/replica.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
 import type { DegradedReads } from './degraded-reads.js';
@@ -120,19 +121,22 @@ export class BackgroundRebuild {
   private rebuild(position: number, number: number): void {
     const { reads, logger, group } = this.deps;
     this.isRunning = true;
-    reads.rebuild(position, [number], 'background').then(
-      () => {
-        this.isRunning = false;
-        this.job.wake();
-      },
-      (error: unknown) => {
-        this.isRunning = false;
-        this.pauseBefore(position, number);
-        logger.warn(
-          { group, position, number, ...errorFields(asDcacheError(error)) },
-          'a segment could not be rebuilt yet',
-        );
-      },
+    detach(
+      reads.rebuild(position, [number], 'background').then(
+        () => {
+          this.isRunning = false;
+          this.job.wake();
+        },
+        (error: unknown) => {
+          this.isRunning = false;
+          this.pauseBefore(position, number);
+          logger.warn(
+            { group, position, number, ...errorFields(asDcacheError(error)) },
+            'a segment could not be rebuilt yet',
+          );
+        },
+      ),
+      rethrow,
     );
   }
 

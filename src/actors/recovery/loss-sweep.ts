@@ -26,6 +26,7 @@ import type { Paced } from '../../base/paced.js';
 import { AsyncJob, SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
@@ -108,15 +109,18 @@ export class LossSweep {
     if (group === undefined || this.job !== undefined || scheduler.nowMs() < this.nextRoundMs) return;
     if (group.lossGeneration === 0 && this.failedSegments.size === 0) return;
     const job = (this.job = new AsyncJob('loss-sweep', scheduler));
-    this.round(group, job)
-      .catch((error: unknown) =>
-        logger.warn({ group: group.id, ...errorFields(error) }, 'a scan for lost segments failed'),
-      )
-      .finally(() => {
-        job.end();
-        this.job = undefined;
-        this.nextRoundMs = scheduler.nowMs() + ROUND_MS;
-      });
+    detach(
+      this.round(group, job)
+        .catch((error: unknown) =>
+          logger.warn({ group: group.id, ...errorFields(error) }, 'a scan for lost segments failed'),
+        )
+        .finally(() => {
+          job.end();
+          this.job = undefined;
+          this.nextRoundMs = scheduler.nowMs() + ROUND_MS;
+        }),
+      rethrow,
+    );
   }
 
   stop(): void {

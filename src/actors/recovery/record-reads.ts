@@ -10,6 +10,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Replica } from '../../core/replication/replica.js';
 import { DECODED_OBJECT_BYTES, type DecodedRecord, type RecordPart } from '../../core/store/segments/decoded-record.js';
@@ -242,16 +243,19 @@ export class RecordReads {
   }
 
   private copyFromSegment(position: number, segment: Segment, decodings: readonly Decoding[]): void {
-    this.deps.segments.rebuild(position, [segment.number]).then(
-      () => {
-        for (const decoding of decodings) this.finish(decoding, this.copyOf(decoding));
-      },
-      (error: unknown) => {
-        for (const decoding of decodings) {
-          for (const { reject } of decoding.fetches) reject(error);
-          this.finish(decoding, undefined);
-        }
-      },
+    detach(
+      this.deps.segments.rebuild(position, [segment.number]).then(
+        () => {
+          for (const decoding of decodings) this.finish(decoding, this.copyOf(decoding));
+        },
+        (error: unknown) => {
+          for (const decoding of decodings) {
+            for (const { reject } of decoding.fetches) reject(error);
+            this.finish(decoding, undefined);
+          }
+        },
+      ),
+      rethrow,
     );
   }
 
@@ -309,9 +313,12 @@ export class RecordReads {
     use.reads = this.readsSincePromotion = 0;
     if (!segments.canCache(sizeBytes)) return;
     this.isPromoting = true;
-    segments
-      .rebuild(position, [number], 'background')
-      .catch((error: unknown) => logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'))
-      .finally(() => (this.isPromoting = false));
+    detach(
+      segments
+        .rebuild(position, [number], 'background')
+        .catch((error: unknown) => logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'))
+        .finally(() => (this.isPromoting = false)),
+      rethrow,
+    );
   }
 }

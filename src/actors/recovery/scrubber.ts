@@ -9,6 +9,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { Paced } from '../../base/paced.js';
 import { AsyncJob } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
 import type { Finding, StripeFindings } from './stripe-check.js';
 
@@ -203,7 +204,7 @@ export class Scrubber {
     if (this.repair !== undefined || this.stopped) return;
     const tasks = this.repairTasks();
     const first = tasks.next().value;
-    if (first !== undefined) void this.runRepairs(first, tasks);
+    if (first !== undefined) detach(this.runRepairs(first, tasks), rethrow);
   }
 
   private async runRepairs(first: RepairTask, rest: Generator<RepairTask, undefined>): Promise<void> {

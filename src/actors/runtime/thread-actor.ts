@@ -10,6 +10,7 @@ import { assert, assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError, isErrorCode, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { workerFlags } from '../../base/worker-flags.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { ActorRef } from './actor.js';
 import { transferListOf } from './hand-over.js';
 import {
@@ -192,9 +193,12 @@ export class ThreadActor<A, Event = never> {
       }
       const call = { method, weight: this.mailbox.admit(sizeOf?.(method, args) ?? 0), reject };
       this.pending.add(call);
-      this.ask(method, () => this.host.deliver(method, transfer(args, transferListOf(args)))).then(
-        (value) => this.close(call) && resolve(value),
-        (error: unknown) => this.close(call) && reject(asDcacheError(error)),
+      detach(
+        this.ask(method, () => this.host.deliver(method, transfer(args, transferListOf(args)))).then(
+          (value) => this.close(call) && resolve(value),
+          (error: unknown) => this.close(call) && reject(asDcacheError(error)),
+        ),
+        rethrow,
       );
     });
   }
@@ -270,7 +274,7 @@ export class ThreadActor<A, Event = never> {
       await new Promise<unknown>((resolve, reject) => {
         this.onEarlyExit = reject;
         timer = setTimeout(() => reject(new DcacheError('INTERNAL', `it did not stop within ${drainMs} ms`)), drainMs);
-        this.ask('dispose', () => this.host.dispose()).then(resolve, reject);
+        detach(this.ask('dispose', () => this.host.dispose()).then(resolve, reject), rethrow);
       });
     } catch (error) {
       throw this.describe(error, 'did not stop cleanly');

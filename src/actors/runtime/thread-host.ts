@@ -16,6 +16,7 @@ import { workerData, type MessagePort } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { DcacheError, EXIT_DATA, EXIT_INTERNAL } from '../../base/errors.js';
 import { flushPolicy } from '../../base/scheduling/flush-policy.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { ActorFactory } from './actor.js';
 import { transferListOf } from './hand-over.js';
 import { encodeError, type WireError } from './wire-error.js';
@@ -92,7 +93,7 @@ export function runActorThread<A extends object, Options, Event = never>(
     flush();
     hasFailed = true;
     // The failure may stem from a request that is still being read, so it is reported in a later iteration.
-    void nextIteration().then(() => {
+    detach(nextIteration(), rethrow, () => {
       disconnect();
       post({ post: 'failed', error: encodeError(error) });
     });
@@ -139,7 +140,7 @@ export function runActorThread<A extends object, Options, Event = never>(
     flush();
     post({ post: 'ready' });
   };
-  serve().catch(fail);
+  detach(serve(), fail);
 }
 
 /** Returns a Comlink endpoint for a port that also carries our own messages, which are hidden from Comlink. */

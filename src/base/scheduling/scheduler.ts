@@ -7,6 +7,7 @@ import { flushPolicy } from './flush-policy.js';
 import type { BackgroundWork, JobName, JobState } from './jobs.js';
 import { type LeaseClock, machineLeaseClock } from './lease-clock.js';
 import { type ClientWork, WorkQueue, type WorkQueueDeps } from './work-queue.js';
+import { detach, rethrow } from './detach.js';
 
 export interface Scheduler {
   /** The time budget and queue for the work that clients cause on this thread. */
@@ -58,7 +59,7 @@ const EVENT_LOOP: WorkQueueDeps = {
   nowMs: () => performance.now(),
   nextIteration: (task) => void realImmediate(task),
   // Node drains all microtasks before it runs a tick that one of them has scheduled.
-  afterMicrotasks: (task) => void RESOLVED.then(() => process.nextTick(task)),
+  afterMicrotasks: (task) => detach(RESOLVED, rethrow, () => process.nextTick(task)),
 };
 
 /** This thread's work queue, on the clock of `performance.now()`. */

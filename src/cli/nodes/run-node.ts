@@ -16,6 +16,9 @@ import { sendHeartbeats } from './heartbeat-pipe.js';
 import { isOrphan } from './supervised-node.js';
 import { SupervisorChannel } from './worker-channel.js';
 
+/** The time that the command has for its last output, once the node has stopped. */
+const EXIT_GRACE_MS = 5_000;
+
 /**
  * Resolves when the node has been stopped by a signal, by `cluster stop` or by a restart request, which its supervisor
  * then completes. Rejects if the node cannot start or fails.
@@ -53,7 +56,8 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
     };
     const { node, closeLog } = await startNode(options, listener, programName());
     running = node;
-    const onUncaught = (error: unknown): void => node.fail(error);
+    const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void =>
+      origin === 'unhandledRejection' ? node.onOrphanedRejection(error) : node.fail(error);
     process.on('uncaughtException', onUncaught);
     try {
       const { nodeId, clientListen, dataFolder } = node.config;
@@ -91,6 +95,8 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
     // The channel to the supervisor would keep the process alive, also after a failed start.
     stopSignal.dispose();
     supervisor?.close();
+    // So would a timer or socket that a bug has left, and a supervisor restarts only a process that has exited.
+    if (running !== undefined) setTimeout(() => process.exit(), EXIT_GRACE_MS).unref();
   }
 }
 

@@ -9,6 +9,7 @@ import { experimental, Metadata, status } from '@grpc/grpc-js';
 import { setMaxListeners } from 'node:events';
 import { isIP } from 'node:net';
 import { parseAddress } from '../../base/address.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { hostNames } from '../link/host-names.js';
 
 const SCHEME = 'dcache';
@@ -38,7 +39,7 @@ class AddressResolver implements experimental.Resolver {
     const sockets = (this.sockets = new AbortController());
     // Each attempt adds a listener, and Node would warn of a leak after ten.
     setMaxListeners(0, sockets.signal);
-    void this.answer(sockets);
+    detach(this.answer(sockets), rethrow);
   }
 
   destroy(): void {

@@ -17,6 +17,7 @@ import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { KvReply } from '../../protocol/replies.js';
 import type { KvRequest } from '../../protocol/requests.js';
 import { type Access, type Identity, AuthContext } from '../../service/access.js';
@@ -109,7 +110,7 @@ export class ClientServer {
 
   private dismissClients(graceMs: number): void {
     for (const session of this.sessions) session.shutDown();
-    void this.links.close(graceMs);
+    detach(this.links.close(graceMs), rethrow);
   }
 
   private requireOpen(): void {
@@ -212,7 +213,7 @@ export class ClientServer {
       this.requireOpen();
       const authContext = this.authContextOf(call);
       if (authContext instanceof AuthContext) begin(authContext);
-      else authContext.then(begin).catch(refuse);
+      else detach(authContext.then(begin), refuse);
     } catch (error) {
       refuse(error);
     }
@@ -237,16 +238,18 @@ export class ClientServer {
   }
 
   private serve<Response>(rpc: string, answer: sendUnaryData<Response>, work: () => Promise<Response>): void {
-    Promise.resolve()
-      .then(() => {
-        this.requireOpen();
-        return work();
-      })
-      .then(
-        (response) => answer(null, response),
-        (error: unknown) => answer(toGrpcStatus(this.service.errors.failureOf(error, true, { rpc }))),
-      )
-      .catch((error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'a reply could not be sent'));
+    detach(
+      Promise.resolve()
+        .then(() => {
+          this.requireOpen();
+          return work();
+        })
+        .then(
+          (response) => answer(null, response),
+          (error: unknown) => answer(toGrpcStatus(this.service.errors.failureOf(error, true, { rpc }))),
+        ),
+      (error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'a reply could not be sent'),
+    );
   }
 }
 
@@ -289,12 +292,15 @@ function serveScrub(admin: ClusterAdmin, call: ServerWritableStream<ScrubRequest
   const send = (progress: ScrubProgress, done: boolean): void => void call.write({ ...progress, done });
   const timer = setInterval(() => send(run.progress, false), PROGRESS_INTERVAL_MS);
   for (const end of ['cancelled', 'close', 'error']) call.on(end, () => clearInterval(timer));
-  run.done.then(
-    (progress) => {
-      clearInterval(timer);
-      send(progress, true);
-      call.end();
-    },
-    (error: unknown) => call.emit('error', toGrpcStatus(asDcacheError(error))),
+  detach(
+    run.done.then(
+      (progress) => {
+        clearInterval(timer);
+        send(progress, true);
+        call.end();
+      },
+      (error: unknown) => call.emit('error', toGrpcStatus(asDcacheError(error))),
+    ),
+    rethrow,
   );
 }

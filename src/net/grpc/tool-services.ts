@@ -13,6 +13,7 @@ import type {
 } from '@grpc/grpc-js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { detach } from '../../base/scheduling/detach.js';
 import {
   HealthCheckRequest,
   HealthCheckResponse,
@@ -67,9 +68,10 @@ export function addToolServices(
       {
         info: (call: ServerDuplexStream<Buffer, Buffer>) => {
           admit(call, () => {
-            import('./reflection-service.js')
-              .then(({ serveReflection }) => serveReflection(call))
-              .catch(endsCall(call));
+            detach(
+              import('./reflection-service.js').then(({ serveReflection }) => serveReflection(call)),
+              endsCall(call),
+            );
           });
         },
       },

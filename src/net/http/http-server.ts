@@ -10,6 +10,7 @@ import { unmapped } from '../../base/address.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type LogFields, type Logger } from '../../base/log.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { Role } from '../../core/cluster/users/users.js';
 import {
   type Access,
@@ -324,7 +325,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     },
     (request, response) => {
       limit.onRequest(request.socket, response);
-      void handle(request, response, options);
+      detach(handle(request, response, options), rethrow);
     },
   );
   server.on('connection', (socket: Socket) => limit.add(socket));

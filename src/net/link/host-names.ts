@@ -8,6 +8,7 @@ import { lookup, type LookupAddress } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 
 /** How long a lookup is awaited when there is a cached result or another way to resolve the name. */
 const MAX_WAIT_MS = 200;
@@ -75,13 +76,16 @@ export const hostNames = new HostNames();
 
 /** The lookup function for Node's sockets (`net.connect`). */
 export const lookupHost: LookupFunction = (host, options, callback) => {
-  hostNames.resolve(host).then(
-    (addresses) => {
-      const [first] = addresses;
-      if (options.all === true) callback(null, [...addresses]);
-      else callback(null, first?.address ?? '', first?.family);
-    },
-    (error: NodeJS.ErrnoException) => callback(error, ''),
+  detach(
+    hostNames.resolve(host).then(
+      (addresses) => {
+        const [first] = addresses;
+        if (options.all === true) callback(null, [...addresses]);
+        else callback(null, first?.address ?? '', first?.family);
+      },
+      (error: NodeJS.ErrnoException) => callback(error, ''),
+    ),
+    rethrow,
   );
 };
 
@@ -101,7 +105,12 @@ function systemLookUp(host: string): Promise<readonly LookupAddress[]> {
     timer = setTimeout(() => {
       const listed = addressesIn(hostsFile(), host);
       if (listed.length > 0) resolve(listed);
-      else for (const family of [4, 6] as const) queryDns(resolver, host, family).then(resolve, () => undefined);
+      else
+        for (const family of [4, 6] as const)
+          detach(
+            queryDns(resolver, host, family).then(resolve, () => undefined),
+            rethrow,
+          );
     }, MAX_WAIT_MS);
   });
   return answer.finally(() => {

@@ -361,6 +361,15 @@ export class Link {
     }
   }
 
+  /** Runs a step of the protocol that neither reading nor flushing has started. */
+  guard(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.contain(error);
+    }
+  }
+
   /** Reports an internal error, and ends the link. */
   contain(error: unknown, checksum?: number): void {
     const onInternalError = (this.dialed ?? this.accepted)?.onInternalError;

@@ -6,6 +6,7 @@ import { DcacheError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { Link } from './link.js';
 
 /** A client may have this many requests in flight even on a full node. */
@@ -99,7 +100,7 @@ export class RequestIntake {
       done = start(waitedMs);
     } finally {
       this.isStarting = false;
-      if (done instanceof Promise) void done.then(() => this.count(-bytes));
+      if (done instanceof Promise) detach(done, rethrow, () => this.count(-bytes));
       else this.count(-bytes);
     }
   }

@@ -9,6 +9,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { errorFields, type Logger } from '../../base/log.js';
+import { detach } from '../../base/scheduling/detach.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import { IMPORT_HOLDER, LEASE_MS } from '../../service/live-settings.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
@@ -80,12 +81,13 @@ export class SettingLeases {
   private expire(name: string, key: string, token: string): void {
     const { registry, logger } = this;
     logger.warn({ setting: name }, 'ending the lease of a setting, because its command no longer renews it');
-    registry
-      .commit(() => {
+    detach(
+      registry.commit(() => {
         if (registry.entries.get(key) !== token) return [];
         const { value, leases } = planRelease(name, key, registry.entries);
         return value === undefined ? leases : [[`config:${name}`, value], ...leases];
-      })
-      .catch((error: unknown) => logger.warn(errorFields(error), 'the lease could not be ended; trying again later'));
+      }),
+      (error: unknown) => logger.warn(errorFields(error), 'the lease could not be ended; trying again later'),
+    );
   }
 }

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { FileCheck, FileFault } from '../../actors/control/control-options.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { DirectoryLock } from '../../platform/disk/directory-lock.js';
 import { hasCode } from '../../platform/disk/folders.js';
 import { describeFileProblems, LOST_FILES_HINT } from '../../service/reports/status/sentences.js';
@@ -82,11 +83,14 @@ export class FileWatch {
   private checkInBackground(): void {
     if (this.isChecking) return;
     this.isChecking = true;
-    this.check()
-      .catch((error: unknown) => {
-        if (!this.isStopped) this.deps.logger.warn(errorFields(error), 'the data directory could not be checked');
-      })
-      .finally(() => (this.isChecking = false));
+    detach(
+      this.check()
+        .catch((error: unknown) => {
+          if (!this.isStopped) this.deps.logger.warn(errorFields(error), 'the data directory could not be checked');
+        })
+        .finally(() => (this.isChecking = false)),
+      rethrow,
+    );
   }
 
   /** Never rejects. A check that fails or takes too long is a problem itself. */

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorFields, type Logger } from '../../base/log.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import type { Member } from '../../core/cluster/membership/members.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { NodeReport } from '../../service/reports/cluster-report.js';
@@ -82,7 +83,7 @@ export class StartCommands {
       const due = [...members.slice(start), ...members.slice(0, start)].filter(isDue);
       for (const member of due.slice(0, QUERIES_PER_CHECK)) {
         this.lastAsked = member.nodeId;
-        void ask(member);
+        detach(ask(member), rethrow);
       }
     }, CHECK_INTERVAL_MS).unref();
   }

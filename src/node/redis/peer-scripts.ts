@@ -7,6 +7,7 @@ import { callNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import type { TopologyUpdates } from '../../service/topology.js';
 import { abandonWhen } from '../abandon.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 
 const TIMEOUT_MS = 700;
 const KILL_TIMEOUT_MS = 2_000;
@@ -37,7 +38,7 @@ export class PeerScripts {
     if (this.searches.size >= MAX_SEARCHES) return Promise.resolve(undefined);
     const search = this.ask(digest);
     this.searches.set(digest, search);
-    void search.then((text) => {
+    detach(search, rethrow, (text) => {
       const evict = (): void => void this.searches.delete(digest);
       if (text === undefined) setTimeout(evict, MISS_TTL_MS).unref();
       else evict();

@@ -13,6 +13,7 @@ import type { FileFault } from '../../actors/control/control-options.js';
 import { FlushWindow } from '../../actors/ecc/disk/flush-window.js';
 import { DISK_RULES, type DiskSpace, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import { setBytes } from '../../base/bytes.js';
+import { detach } from '../../base/scheduling/detach.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { dropCache } from './drop-cache.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
@@ -121,7 +122,7 @@ export class ValueFolder implements ValueDisk {
   /** From now on files are removed or replaced only after `work` has succeeded. If it fails, so do those operations. */
   allowRemovalsAfter(work: Promise<unknown>): void {
     this.barrier = Promise.all([this.barrier, work]);
-    this.barrier.catch(() => undefined); // The operations that wait for it report the error.
+    detach(this.barrier, () => undefined); // The operations that wait for it report the error.
   }
 
   /** @param decode A generator that yields wherever other work may run. */

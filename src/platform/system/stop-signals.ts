@@ -5,6 +5,7 @@
  * process group, and once forwarded by a wrapper such as npx, timeout or sudo. Only a later signal forces the exit.
  */
 import { constants } from 'node:os';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { STOP_SIGNALS } from './terminal.js';
 
 const DUPLICATE_WINDOW_MS = 1_000;
@@ -70,7 +71,7 @@ export function exitBySignal(signal: NodeJS.Signals): void {
   if (exitTasks.size > 0) {
     const tasks = [...exitTasks].map((task) => task());
     exitTasks.clear();
-    return void Promise.allSettled(tasks).then(() => exitBySignal(signal));
+    return detach(Promise.allSettled(tasks), rethrow, () => exitBySignal(signal));
   }
   // The first process of a container is immune to default actions.
   if (process.pid === 1) process.exit(128 + constants.signals[signal]);

@@ -20,6 +20,7 @@ import type { NumberedPage, PageOptions } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
+import type { RequestsOwner } from '../ordering/ordered-request.js';
 import { ConnectionOrder } from '../ordering/connection-order.js';
 import type { Libraries } from '../program/library.js';
 import { type DecodedReport, splitLookups } from '../program/lookup-report.js';
@@ -116,7 +117,7 @@ export interface Transaction {
 }
 
 /** What commands need from a client's connection. */
-export interface ClientConnection extends AwaitedClient {
+export interface ClientConnection extends AwaitedClient, RequestsOwner {
   /**
    * Sends a push message. An urgent one overtakes the replies that have not been sent. A function is called before the
    * next reply or ordinary message, and may then push urgent ones.
@@ -127,6 +128,8 @@ export interface ClientConnection extends AwaitedClient {
    * holds this up is cut off.
    */
   shutDown(): void;
+  /** Works like `shutDown`, but aborts after a grace period, because a started command may never end. */
+  closeAfterError(): void;
   disconnect(): void;
   /** Reports that a command has blocked or unblocked. */
   onWait(waits: boolean): void;
@@ -233,7 +236,9 @@ export class RedisClient {
     this.departed = parts.departed;
     this.stats = parts.stats;
     this.authContext = parts.authContext;
-    this.requests = new ConnectionOrder(parts.node.service, parts.authContext, (answer) => this.onResult(answer));
+    this.requests = new ConnectionOrder(connection, parts.node.service, parts.authContext, (answer) =>
+      this.onResult(answer),
+    );
     this.memory = new ConnectionMemory(parts.node.service.memory, connection);
   }
 

@@ -6,6 +6,8 @@
 import { LIMITS } from '../../base/limits.js';
 
 export interface ReplyTurnsDeps {
+  /** Runs a step within the connection's boundary for internal errors. */
+  guard(step: () => void): void;
   /** Returns the bytes of the replies that wait only for the client, and of all that exist. */
   replyBytes(): readonly [unread: number, total: number];
   /** Returns the oldest command without a reply. */
@@ -64,7 +66,7 @@ export class ReplyTurns {
       // By then the reply counts in `replyBytes`.
       setImmediate(() => {
         this.isTaken = false;
-        this.advance();
+        this.deps.guard(() => this.advance());
       });
     }
   }

@@ -1,7 +1,8 @@
 /** Implements the fast path: a lone command that is one request is sent and answered without a promise. */
 import { assert } from '../../base/assert.js';
-import { DcacheError, asDcacheError } from '../../base/errors.js';
+import { asDcacheError, DcacheError, isInternalError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { isScattered } from '../../protocol/pinned-values.js';
 import { releaseReply } from '../../protocol/replies.js';
 import type { KvRequest } from '../../protocol/requests.js';
@@ -25,15 +26,24 @@ import { isFieldCommand } from './plan-route.js';
 /** A collection is copied from the store, and then into its reply. */
 const COLLECTION_COPIES = 2;
 
-/** Converts the failure of a command to its reply. */
+/**
+ * Converts the failure of a command to its reply. A bug that arrives here has interrupted the connection's own work, and
+ * may have left a key held or a transaction open, so the connection starts no further command (I201).
+ */
 export function commandFailure(
-  { node }: RedisClient,
+  client: RedisClient,
   command: Command | undefined,
   error: unknown,
   isWrite = command?.flags.includes('write') === true,
 ): Reply {
   if (error instanceof CommandError) return failureReply(error, isWrite);
-  return failureReply(node.service.errors.failureOf(error, isWrite, { command: command?.name }), isWrite);
+  if (isInternalError(error)) client.connection.closeAfterError();
+  return failureReply(containedFailure(client, command, error), isWrite);
+}
+
+/** Only the command table can tell here that a bug has changed nothing (I163). EXEC and scripts have neither flag. */
+export function containedFailure({ node }: RedisClient, command: Command | undefined, error: unknown): DcacheError {
+  return node.service.errors.failureOf(error, command?.flags.includes('readonly') !== true, { command: command?.name });
 }
 
 export abstract class CommandRequest extends OrderedRequest {
@@ -53,8 +63,8 @@ export abstract class CommandRequest extends OrderedRequest {
 
   protected abstract complete(reply: Reply): void;
 
-  override onReplyLost(): void {
-    this.client.connection.disconnect();
+  onReplyLost(): void {
+    this.client.connection.abort();
   }
 
   /** The commands behind a program wait for its reply, so that they form a batch. */
@@ -81,9 +91,11 @@ export abstract class CommandRequest extends OrderedRequest {
         this.maybeRecycle(request.value, outcome);
       // The answer to a repeated read has passed `onResult` already.
       const served = outcome instanceof DcacheError || this.isRepeated ? undefined : client.onResult(outcome);
-      return served === undefined ? this.finish(reply) : void served.then(this.finish.bind(this, reply));
+      return served === undefined
+        ? this.finish(reply)
+        : detach(served, client.connection.onInternalError, this.finish.bind(this, reply));
     }
-    this.escalate(command, args ?? []);
+    this.runStaged(command, args ?? []);
   }
 
   /** If the value is in a pooled buffer, the parser has put nothing else there (I120 b). */
@@ -93,16 +105,16 @@ export abstract class CommandRequest extends OrderedRequest {
   }
 
   /** The command keeps its position in the ordering. The store may be in the middle of an operation. */
-  private escalate(command: Command, args: readonly Buffer[]): void {
+  private runStaged(command: Command, args: readonly Buffer[]): void {
     const { client } = this;
     this.order?.onResent(this);
-    void Promise.resolve(args)
+    const replied = Promise.resolve(args)
       .then((all) => {
         const call = new CommandCall(client, command, all, { type: 'staged', keys: extractKeys(command, all) }, this);
         return call.runUnbatched(client.requests.sendImmediately);
       })
-      .catch((error: unknown) => commandFailure(client, command, error))
-      .then((final) => this.finish(final));
+      .catch((error: unknown) => commandFailure(client, command, error));
+    detach(replied, client.connection.onInternalError, (reply) => this.finish(reply));
   }
 
   /** Returns undefined if the command was refused, and another tier may accept it. */
@@ -167,10 +179,10 @@ export abstract class CommandRequest extends OrderedRequest {
     this.request = claimed;
     this.isRepeated = true;
     this.order?.onResent(this);
-    void client.connection.turns
-      .run(read, this)
-      .catch(asDcacheError)
-      .then((answer) => (answer === undefined ? this.finish(null) : this.onAnswer(answer)));
+    const { turns, onInternalError } = client.connection;
+    detach(turns.run(read, this).catch(asDcacheError), onInternalError, (answer) =>
+      answer === undefined ? this.finish(null) : this.onAnswer(answer),
+    );
   }
 
   private finish(reply: Reply): void {

@@ -7,6 +7,7 @@ import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { slotOf } from '../../base/slots.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
@@ -20,7 +21,13 @@ import { slotsOf } from '../../service/topology.js';
 import { isTooLargeResult } from '../program/program.js';
 import { resultForUnstorable } from '../spec/unstorable-keys.js';
 import { type AccessMode, type Begin, keyHash, KeyOrder, NO_TICKET } from './key-order.js';
-import { ListenedRequest, type OnResult, type OrderedRequest, promised } from './ordered-request.js';
+import {
+  ListenedRequest,
+  type OnResult,
+  type OrderedRequest,
+  promised,
+  type RequestsOwner,
+} from './ordered-request.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
 
 /** The most distinct keys of a batch, because KeyOrder searches its keys linearly. */
@@ -96,6 +103,7 @@ export class ConnectionOrder {
   onEnded: (() => void) | undefined;
   /** Callers only read it. */
   isCancelled = false;
+  private readonly connection: RequestsOwner;
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
   private readonly onResult: OnResult | undefined;
@@ -111,7 +119,8 @@ export class ConnectionOrder {
   lanes = 0;
   private slots: SlotTable | undefined;
 
-  constructor(service: RpcServer, authContext: AuthContext, onResult?: OnResult) {
+  constructor(connection: RequestsOwner, service: RpcServer, authContext: AuthContext, onResult?: OnResult) {
+    this.connection = connection;
     this.onResult = onResult;
     this.service = service;
     this.authContext = authContext;
@@ -209,7 +218,18 @@ export class ConnectionOrder {
   private send(request: KvRequest, caller: OrderedRequest): void {
     caller.request = request;
     if (!this.isCancelled) return this.service.submitWithRetry(this.authContext, request, caller);
-    queueMicrotask(() => caller.onAnswer(new DcacheError('CANCELLED', 'the connection has been closed')));
+    this.defer(() => caller.onAnswer(new DcacheError('CANCELLED', 'the connection has been closed')));
+  }
+
+  /** Runs a step of this connection once the store has finished its current work. */
+  defer(task: () => void): void {
+    queueMicrotask(() => {
+      try {
+        task();
+      } catch (error) {
+        this.connection.onInternalError(error);
+      }
+    });
   }
 
   /** Fails all requests that have not been sent yet. */
@@ -239,8 +259,7 @@ export class ConnectionOrder {
     const job = new Job(this.onReady);
     job.start = () => {
       this.runningCount++;
-      const listener = { onOutcome: caller.onAnswer.bind(caller), onReplyLost: caller.onReplyLost.bind(caller) };
-      this.send(caller.request, new ListenedRequest(listener));
+      this.send(caller.request, new ListenedRequest(this.connection, { onOutcome: caller.onAnswer.bind(caller) }));
     };
     caller.mode = 'repeats';
     this.keyOrder.repeat(caller.hash, caller.ticket, job.unblock);
@@ -257,7 +276,7 @@ export class ConnectionOrder {
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
   execute(request: KvRequest): Promise<KvAnswer> {
     if (!('key' in request) || request.type === 'transaction') return this.runAsBarrier((ask) => ask(request));
-    return new Promise((resolve, reject) => this.ask(request, promised(resolve, reject)));
+    return new Promise((resolve, reject) => this.ask(request, promised(this.connection, resolve, reject)));
   }
 
   /** Runs several requests for one key as if they were one. */
@@ -275,18 +294,11 @@ export class ConnectionOrder {
     this.openBarrier = undefined;
     return new Promise((resolve, reject) => {
       this.keyOrder.enterAsBarrier(() => {
-        this.begin(work).then(
-          (result) => {
-            this.keyOrder.endBarrier();
-            this.end();
-            resolve(result);
-          },
-          (error: Error) => {
-            this.keyOrder.endBarrier();
-            this.end();
-            reject(error);
-          },
-        );
+        const leave = (): void => {
+          this.keyOrder.endBarrier();
+          this.end();
+        };
+        this.run(work, leave, reject, resolve);
       });
     });
   }
@@ -297,18 +309,19 @@ export class ConnectionOrder {
    */
   enqueueBatch(key: Uint8Array | undefined, kind: AccessKind, batch: Batch, isDeferred: boolean): void {
     if (key === undefined) {
-      this.runAsBarrier(async (ask) => {
+      const done = this.runAsBarrier(async (ask) => {
         await Promise.resolve();
         if (this.openBarrier === batch) this.openBarrier = undefined;
         return batch.run(ask);
-      }).catch((error: unknown) => batch.fail(error));
+      });
+      detach(done, (error) => batch.fail(error));
       this.openBarrier = batch;
       return;
     }
     const job = this.enqueue(key, kind, batch);
     job.batch = batch;
     if (isDeferred || job.isBlocked) this.lastForKey.set(keyHash(key), job);
-    if (isDeferred) queueMicrotask(job.unblock);
+    if (isDeferred) this.defer(job.unblock);
     else job.unblock();
   }
 
@@ -384,24 +397,38 @@ export class ConnectionOrder {
         if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
         this.end();
       };
-      this.begin(batch.run.bind(batch)).then(finish, (error: unknown) => {
-        batch.fail(error);
-        finish();
-      });
+      this.run(batch.run.bind(batch), finish, batch.fail.bind(batch));
       if (lane !== undefined && !mayBeReordered) writeOrder.leave(lane);
     };
     this.enterKey(job, keyHash(key), 'writes');
     return job;
   }
 
-  /** Starts work that has passed the ordering. It must leave it again even if it throws. */
-  private begin<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+  /** Runs work that has passed the ordering. `leave` is called once, whatever its outcome. */
+  private run<Result>(
+    work: (ask: Ask) => Promise<Result>,
+    leave: () => void,
+    reject: (error: unknown) => void,
+    resolve?: (result: Result) => void,
+  ): void {
     this.runningCount++;
+    let running: Promise<Result>;
     try {
-      return work(this.sendImmediately);
+      running = work(this.sendImmediately);
     } catch (error) {
-      return Promise.reject(error instanceof Error ? error : asDcacheError(error));
+      running = Promise.reject(error instanceof Error ? error : asDcacheError(error));
     }
+    let hasLeft = false;
+    const onError = (error: unknown): void => {
+      if (hasLeft) return this.connection.onInternalError(error);
+      this.defer(leave);
+      reject(error);
+    };
+    detach(running, onError, (result) => {
+      hasLeft = true;
+      leave();
+      resolve?.(result);
+    });
   }
 
   private enterKey(job: Job, hash: number, mode: AccessMode, begin: Begin = job.unblock): void {
@@ -444,7 +471,9 @@ export class ConnectionOrder {
   /** Sends a request of work that has already passed the ordering. */
   readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      return new Promise((resolve, reject) => this.send(request, promised(resolve, reject, this.onResult)));
+      return new Promise((resolve, reject) =>
+        this.send(request, promised(this.connection, resolve, reject, this.onResult)),
+      );
     }
     return new Promise((resolve) => resolve(resultForUnstorable(request)));
   };

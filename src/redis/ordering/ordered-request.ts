@@ -1,6 +1,7 @@
 /** The requests that a connection orders by their keys (connection-order.ts), and how they report their outcomes. */
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { releaseReply } from '../../protocol/replies.js';
 import type { KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -11,6 +12,7 @@ import type { Generation } from './write-order.js';
 /** The part of `ConnectionOrder` to which a request reports its progress. */
 interface Ordering {
   readonly hasWaiters: boolean;
+  defer(task: () => void): void;
   onPlaced(request: OrderedRequest): void;
   acceptAnswer(request: OrderedRequest): boolean;
   onResent(request: OrderedRequest): void;
@@ -64,7 +66,7 @@ export abstract class OrderedRequest extends PendingRequest {
   private maybeRepeat(): boolean {
     const { order } = this;
     if (this.mode !== 'reads' || order === undefined || order.acceptAnswer(this)) return false;
-    queueMicrotask(order.repeat.bind(order, this));
+    order.defer(order.repeat.bind(order, this));
     return true;
   }
 
@@ -72,7 +74,7 @@ export abstract class OrderedRequest extends PendingRequest {
   protected leave(): void {
     const { order } = this;
     if (order === undefined) return;
-    if (order.hasWaiters) queueMicrotask(order.onOver.bind(order, this));
+    if (order.hasWaiters) order.defer(order.onOver.bind(order, this));
     else order.onOver(this);
   }
 }
@@ -85,16 +87,24 @@ export interface OutcomeListener {
   onOutcome(outcome: KvAnswer | DcacheError): void;
   /** See `Caller`. It is called at most once. */
   onPlaced?(): void;
-  /** See `PendingRequest`. */
-  onReplyLost?(): void;
+}
+
+/** The connection to which requests belong. */
+export interface RequestsOwner {
+  /** Closes the connection at once, and releases all that its requests hold (I201). */
+  abort(): void;
+  /** Records the error, and aborts. */
+  readonly onInternalError: (error: unknown) => void;
 }
 
 /** A request that has no reply slot. V8 initializes the fields of a class slowly once it has more than four subclasses. */
 export class ListenedRequest extends OrderedRequest {
+  private readonly connection: RequestsOwner;
   private readonly listener: OutcomeListener;
 
-  constructor(listener: OutcomeListener) {
+  constructor(connection: RequestsOwner, listener: OutcomeListener) {
     super();
+    this.connection = connection;
     this.listener = listener;
   }
 
@@ -104,8 +114,8 @@ export class ListenedRequest extends OrderedRequest {
     if (isFirst) this.listener.onPlaced?.();
   }
 
-  override onReplyLost(): void {
-    this.listener.onReplyLost?.();
+  onReplyLost(): void {
+    this.connection.abort();
   }
 
   onAnswer(outcome: KvAnswer | DcacheError): void {
@@ -116,16 +126,17 @@ export class ListenedRequest extends OrderedRequest {
 
 /** Returns a request that settles a promise. */
 export function promised(
+  connection: RequestsOwner,
   resolve: (answer: KvAnswer) => void,
-  reject: (error: DcacheError) => void,
+  reject: (error: unknown) => void,
   onResult?: OnResult,
 ): OrderedRequest {
-  return new ListenedRequest({
+  return new ListenedRequest(connection, {
     onOutcome: (outcome) => {
       if (outcome instanceof DcacheError) return reject(outcome);
       const served = onResult?.(outcome);
       if (served === undefined) resolve(outcome);
-      else served.then(resolve.bind(undefined, outcome), reject);
+      else detach(served, reject, resolve.bind(undefined, outcome));
     },
   });
 }

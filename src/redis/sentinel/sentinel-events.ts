@@ -3,6 +3,7 @@
  * first subscribed.
  */
 import { Channels, Message, type Subject, type Subscriber } from '../../net/protocols/pubsub/channels.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 
 /** The delay is long enough for a client to receive the reply to a waiting query and to connect to the new master. */
 export const SWITCH_DELAY_MS = 250;
@@ -38,7 +39,7 @@ export class SentinelEvents {
   }
 
   publish(channel: string, text: string, audience?: Audience): void {
-    void this.channels.deliver(new NumberedEvent(this.nextSequence++, channel, text, audience));
+    this.deliver(new NumberedEvent(this.nextSequence++, channel, text, audience));
   }
 
   /**
@@ -51,8 +52,13 @@ export class SentinelEvents {
     this.delayed.push(new NumberedEvent(this.nextSequence++, '+switch-master', text, audience));
     if (this.delayed.length > 1) return;
     setTimeout(() => {
-      for (const event of this.delayed.splice(0)) void this.channels.deliver(event);
+      for (const event of this.delayed.splice(0)) this.deliver(event);
     }, SWITCH_DELAY_MS).unref();
+  }
+
+  private deliver(event: NumberedEvent): void {
+    const delivered = this.channels.deliver(event);
+    if (delivered instanceof Promise) detach(delivered, rethrow);
   }
 
   /** A client that subscribes during the delay already uses the new master, and the event would only make it reconnect. */

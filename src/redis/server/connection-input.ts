@@ -80,20 +80,32 @@ export class ConnectionInput implements SocketReader {
     try {
       if (count > LIMITS.borrowedValueBytes && !this.readAhead.isPaused && this.parser.expectsValues) {
         // The parser copies each argument instead.
-        this.onBytes(inbox.subarray(0, count), true);
+        this.receive(inbox.subarray(0, count), true);
         if (!this.connection.isClosing) this.parser.endBorrowing();
         return;
       }
       const bytes = Buffer.allocUnsafe(count);
       copyInto(bytes, 0, inbox, 0, count);
-      this.onBytes(bytes);
+      this.receive(bytes, false);
     } catch (error) {
-      this.connection.onProtocolError(this.asProtocolError(error));
-      this.connection.advance();
+      this.onUnreadable(error);
     }
   }
 
-  onBytes(bytes: Buffer, isBorrowed = false): void {
+  onBytes(bytes: Buffer): void {
+    try {
+      this.receive(bytes, false);
+    } catch (error) {
+      this.onUnreadable(error);
+    }
+  }
+
+  private onUnreadable(error: unknown): void {
+    this.connection.onProtocolError(this.asProtocolError(error));
+    this.connection.advance();
+  }
+
+  private receive(bytes: Buffer, isBorrowed: boolean): void {
     if (this.connection.isClosing) return;
     this.client.stats.inputBytes += bytes.length;
     const isIdle = this.connection.output.slots.length === 0 && !this.hasBytes;

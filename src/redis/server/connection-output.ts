@@ -11,7 +11,8 @@ import { THRESHOLDS } from '../../base/thresholds.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { ReplyTurns } from '../client/reply-turns.js';
 import { isUnansweredWrite } from '../client/running-writes.js';
-import { commandFailure } from '../exec/command-request.js';
+import { failureReply } from '../definition/error-replies.js';
+import { commandFailure, containedFailure } from '../exec/command-request.js';
 import { writeReply } from '../resp/encode-reply.js';
 import { LARGE_BYTES } from '../resp/large-replies.js';
 import { errorPrefix, isError, type Pieces, releaseRedisReply, type Reply, replyBytes } from '../resp/replies.js';
@@ -40,7 +41,9 @@ export interface OutputOwner extends AwaitedClient {
   onReply(slot: ReplySlot, reply: Reply): void;
   flushAndResume(): void;
   disconnect(): void;
-  onInternalError(error: unknown): void;
+  readonly onInternalError: (error: unknown) => void;
+  guard(step: () => void): void;
+  countInProgress(change: number): void;
 }
 
 export class ConnectionOutput {
@@ -57,7 +60,7 @@ export class ConnectionOutput {
   directBytes = 0;
   /** Undefined until the first large reply. */
   replyTurns: ReplyTurns | undefined;
-  private readonly connection: OutputOwner;
+  readonly connection: OutputOwner;
   private readonly client: RedisClient;
   private readonly input: ConnectionInput;
   private readonly socket: Socket;
@@ -135,7 +138,7 @@ export class ConnectionOutput {
     } catch (error) {
       output.truncate(totalBytes);
       releaseRedisReply(reply);
-      const failure = commandFailure(this.client, command, error, command?.flags.includes('readonly') !== true);
+      const failure = failureReply(containedFailure(this.client, command, error), true);
       for (let i = 0; i < count; i++) writeReply(output, failure, protocol);
     }
   }
@@ -211,7 +214,7 @@ export class ConnectionOutput {
     this.assemblingCount++;
     clientWork.enqueue(slot.command?.name ?? 'replies', () => {
       this.assemblingCount--;
-      this.assemble(slot, pieces);
+      this.connection.guard(() => this.assemble(slot, pieces));
     });
   }
 
@@ -243,6 +246,7 @@ export class ConnectionOutput {
   private createTurns(): ReplyTurns {
     const { requests } = this.client;
     const turns = new ReplyTurns({
+      guard: (step) => this.connection.guard(step),
       replyBytes: () => (this.socket.destroyed ? [0, 0] : [this.unreadBytes, this.bytes]),
       nextCommand: () => this.slots.find(({ reply }) => reply === undefined),
       runningCount: () => requests.runningCount,
@@ -255,7 +259,7 @@ export class ConnectionOutput {
   }
 
   private onTurnWait(waits: boolean): void {
-    this.shared.inProgress += waits ? -1 : 1;
+    this.connection.countInProgress(waits ? -1 : 1);
     if (waits) for (const slot of this.slots) slot.unpin();
     this.accountInputsBehind();
     if (this.turns.hasWaiters) this.watchPause();

@@ -1,4 +1,5 @@
 /** Looks up the command of a request, and checks whether its client may run it on this node now. */
+import { isInternalError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { type Command, CommandError, hasArity, roleOf } from '../definition/command.js';
@@ -38,6 +39,7 @@ export function findCommand(
     try {
       client.authContext.requireRole(role);
     } catch (error) {
+      if (isInternalError(error)) throw error;
       client.stats.onRejected(name);
       return new CommandError(failureText(error));
     }

@@ -11,6 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended } from '../../base/short-lists.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { sentBytes, readSocket } from '../../net/link/socket-reads.js';
 import { UNCLAIMED_BYTES, retainedLimitError } from '../client/connection-memory.js';
 import { type ClientConnection, type ClientParts, RedisClient, DISCONNECTED } from '../client/redis-client.js';
@@ -63,6 +64,9 @@ export class RedisConnection implements ClientConnection {
   private ungathered = 0;
   /** Set once this node has begun to close the connection. */
   private isShutDown = false;
+  /** This connection's part of `shared.inProgress`. */
+  private inProgress = 0;
+  private isAborted = false;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -73,20 +77,24 @@ export class RedisConnection implements ClientConnection {
     this.output = new ConnectionOutput(this, socket, shared);
     socket.setNoDelay(true);
     readSocket(socket, this.input);
-    socket.on('drain', () => {
-      client.memory.onUnreadMessages(0);
-      this.output.account();
-      this.advance();
-    });
-    socket.on('end', () => this.onInputEnded());
+    socket.on('drain', () => this.guard(() => this.onDrain()));
+    socket.on('end', () => this.guard(() => this.onInputEnded()));
     socket.on('error', (error) => client.logger.debug(errorFields(error), 'a Redis connection broke'));
-    socket.on('close', () => {
-      this.isOrphaned = !this.isDropped && !this.isClosing && this.input.hasBytes;
-      if (!this.isOrphaned) return this.onClosed();
-      this.output.flush();
-      this.output.account();
-      this.onInputEnded();
-    });
+    socket.on('close', () => this.guard(() => this.onSocketClosed()));
+  }
+
+  private onDrain(): void {
+    this.client.memory.onUnreadMessages(0);
+    this.output.account();
+    this.advance();
+  }
+
+  private onSocketClosed(): void {
+    this.isOrphaned = !this.isDropped && !this.isClosing && this.input.hasBytes;
+    if (!this.isOrphaned) return this.onClosed();
+    this.output.flush();
+    this.output.account();
+    this.onInputEnded();
   }
 
   private onInputEnded(): void {
@@ -116,7 +124,7 @@ export class RedisConnection implements ClientConnection {
       if (isStuck && this.output.holdsPausedWrites) this.client.requests.cancel();
       if (isStuck || this.socket.writableLength > 0) this.disconnect();
       if (isStuck) this.output.replyTurns?.advance();
-      if (this.inFlight > 0) this.cutOffIfWaiting();
+      if (this.inFlight > 0 && !this.isAborted) this.cutOffIfWaiting();
     };
     if (this.inFlight > 0 || this.socket.writableLength > 0) setTimeout(check, LINGER_MS).unref();
   }
@@ -153,14 +161,46 @@ export class RedisConnection implements ClientConnection {
   disconnect(): void {
     this.isClosing = true;
     this.socket.destroy();
-    if (this.isOrphaned) queueMicrotask(() => this.onClosed());
+    if (this.isOrphaned) queueMicrotask(() => this.guard(() => this.onClosed()));
     this.isOrphaned = false;
   }
 
-  /** For an error after which the connection's own state is in doubt. */
-  onInternalError(error: unknown): void {
+  /** The boundary of the connection's own steps. */
+  guard(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.onInternalError(error);
+    }
+  }
+
+  readonly onInternalError = (error: unknown): void => {
     this.client.node.service.errors.onRequestError(error);
+    this.abort();
+  };
+
+  closeAfterError(): void {
+    if (!this.isShutDown) setTimeout(() => this.abort(), LINGER_MS).unref();
+    this.shutDown();
+  }
+
+  /** Some of its commands may never end, so the node stops counting all of them. */
+  abort(): void {
+    if (this.isAborted) return;
+    this.countInProgress(-this.inProgress);
+    this.isAborted = true;
     this.disconnect();
+    this.client.requests.cancel();
+    this.client.departed.delete(this.client);
+    for (const slot of this.output.slots) slot.releaseInput();
+    // The error may have interrupted the closing itself.
+    if (this.socket.closed) queueMicrotask(() => this.guard(() => this.onClosed()));
+  }
+
+  countInProgress(change: number): void {
+    if (this.isAborted) return;
+    this.inProgress += change;
+    this.shared.inProgress += change;
   }
 
   onStalled(): void {
@@ -195,28 +235,28 @@ export class RedisConnection implements ClientConnection {
 
   /** Starts all requests that may start now. */
   advance(): void {
-    this.isDispatching = true;
-    let isThrottled = false;
     try {
-      isThrottled = !this.dispatchAll();
+      this.isDispatching = true;
+      const isThrottled = !this.dispatchAll();
+      this.isDispatching = false;
+      if (isThrottled) {
+        this.client.memory.onInputPaused();
+        // Reading the socket detects whether a blocked client has disconnected.
+        if (!this.client.isBlocked || this.input.parser.heldBytes > UNCLAIMED_BYTES) this.input.readAhead.pause();
+        return;
+      }
+      this.output.flushSoon();
+      if (this.input.hasEnded && this.input.readAhead.bytes === 0) this.isClosing = true;
+      if (this.isClosing) this.maybeClose();
+      else if (!this.input.waitsForMemory) this.input.readAhead.resume();
     } catch (error) {
+      this.isDispatching = false;
       this.onInternalError(error);
     }
-    this.isDispatching = false;
-    if (isThrottled) {
-      this.client.memory.onInputPaused();
-      // Reading the socket detects whether a blocked client has disconnected.
-      if (!this.client.isBlocked || this.input.parser.heldBytes > UNCLAIMED_BYTES) this.input.readAhead.pause();
-      return;
-    }
-    this.output.flushSoon();
-    if (this.input.hasEnded && this.input.readAhead.bytes === 0) this.isClosing = true;
-    if (this.isClosing) this.maybeClose();
-    else if (!this.input.waitsForMemory) this.input.readAhead.resume();
   }
 
   onWait(waits: boolean): void {
-    this.shared.inProgress += waits ? -1 : 1;
+    this.countInProgress(waits ? -1 : 1);
     const blocked = this.output.slots.findLast(({ reply }) => reply === undefined);
     if (!waits) {
       this.client.memory.retain('blocked_commands', 0);
@@ -275,7 +315,7 @@ export class RedisConnection implements ClientConnection {
     this.output.flushSoon();
     clientWork.enqueue(command?.name ?? 'unknown command', () => {
       this.waitsForTurn = false;
-      this.advance();
+      this.guard(() => this.advance());
     });
   }
 
@@ -318,7 +358,7 @@ export class RedisConnection implements ClientConnection {
     if (this.client.transaction === undefined || command.name === 'exec') slot.input = this.client.memory.takeInput();
     this.inFlight++;
     slot.batch.pendingCount++;
-    this.shared.inProgress++;
+    this.countInProgress(1);
     let reply: ReturnType<typeof admitCommand>;
     try {
       reply = admitCommand(slot, command, request.args);
@@ -359,7 +399,7 @@ export class RedisConnection implements ClientConnection {
     this.output.slots = appended(this.output.slots, slot);
     this.inFlight += count;
     slot.batch.pendingCount++;
-    shared.inProgress += count;
+    this.countInProgress(count);
     this.isHeld = true;
     new SetRun(this, slot).start(groups);
     return true;
@@ -375,14 +415,15 @@ export class RedisConnection implements ClientConnection {
   }
 
   private awaitReply(slot: ReplySlot, reply: Promise<Reply | undefined>): void {
-    const deliver = (answer: Reply | undefined): void => {
-      try {
-        if (answer !== undefined) this.onReply(slot, answer);
-      } catch (error) {
-        this.onInternalError(error);
-      }
-    };
-    reply.then(deliver, (error: unknown) => deliver(commandFailure(this.client, slot.command, error)));
+    const onError = (error: unknown): void =>
+      isDelivering
+        ? this.onInternalError(error)
+        : this.guard(() => this.onReply(slot, commandFailure(this.client, slot.command, error)));
+    let isDelivering = false;
+    detach(reply, onError, (answer) => {
+      isDelivering = true;
+      if (answer !== undefined) this.onReply(slot, answer);
+    });
   }
 
   /**
@@ -413,7 +454,7 @@ export class RedisConnection implements ClientConnection {
     }
     this.inFlight -= slot.count;
     slot.batch.pendingCount--;
-    this.shared.inProgress -= slot.count;
+    this.countInProgress(-slot.count);
     if (this.isClosing && this.inFlight === 0) this.client.departed.delete(this.client);
     this.output.replyTurns?.advance();
     if (this.isDispatching) return;
@@ -440,12 +481,12 @@ export class RedisConnection implements ClientConnection {
 
   async awaitPauseChange(): Promise<boolean> {
     if (this.isClosing || this.input.hasEnded) return false;
-    this.shared.inProgress--;
+    this.countInProgress(-1);
     this.input.readAhead.resume();
     await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
     this.client.resumePaused = undefined;
     this.input.readAhead.pause();
-    this.shared.inProgress++;
+    this.countInProgress(1);
     return true;
   }
 
@@ -475,7 +516,7 @@ export class RedisConnection implements ClientConnection {
     if (this.client.isSubscribed) this.client.listening.removeAll();
     this.client.stopTracking();
     this.output.flush();
-    if (this.inFlight > 0) this.client.departed.add(this.client);
+    if (this.inFlight > 0 && !this.isAborted) this.client.departed.add(this.client);
     this.shared.onClosed(this);
   }
 }

@@ -166,7 +166,7 @@ export class RedisServer {
     setTimeout(() => {
       const planned = this.scheduledForFlush;
       this.scheduledForFlush = [];
-      for (const one of planned) one.flushScheduled();
+      for (const one of planned) one.connection.guard(() => one.flushScheduled());
     }, MAX_REPLY_DELAY_MS);
   }
 
@@ -175,8 +175,11 @@ export class RedisServer {
     eventLoopScheduler.whenBatched(() => {
       const due = this.dueForFlush;
       this.dueForFlush = [];
-      if (due.length <= IMMEDIATE_FLUSHES) for (const one of due) one.flushAndResume();
-      else for (const one of due) this.flushes.add(one.flushAndResume.bind(one));
+      for (const one of due) {
+        const flush = (): void => one.guard(() => one.flushAndResume());
+        if (due.length <= IMMEDIATE_FLUSHES) flush();
+        else this.flushes.add(flush);
+      }
     });
   }
 }

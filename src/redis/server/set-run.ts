@@ -52,7 +52,7 @@ export class SetRun {
   }
 
   private trySendBulk(group: SetGroup): boolean {
-    const request: ListenedRequest = new ListenedRequest({
+    const request: ListenedRequest = new ListenedRequest(this.slot.client.connection, {
       onPlaced: () => this.onOrdered(),
       onOutcome: (outcome) => this.onBulkOutcome(group, outcome, request.hasLogPosition),
     });
@@ -62,7 +62,8 @@ export class SetRun {
   private onBulkOutcome(group: SetGroup, outcome: KvAnswer | DcacheError, wasPlaced: boolean): void {
     const hasFailed = outcome instanceof DcacheError;
     // The store may be in the middle of an operation.
-    if (hasFailed && isRefusal(outcome) && !wasPlaced) return queueMicrotask(() => this.sendEach(group));
+    if (hasFailed && isRefusal(outcome) && !wasPlaced)
+      return this.slot.client.requests.defer(() => this.sendEach(group));
     if (!wasPlaced) this.onOrdered();
     const result = hasFailed && outcome.code === 'INVALID_ARGUMENT' ? dividedKeys() : outcome;
     group.positions.forEach((position, i) =>
@@ -73,7 +74,9 @@ export class SetRun {
   /** Sends the sets as requests of their own, which the connection orders by their keys. */
   private sendEach({ sets, positions }: SetGroup): void {
     for (let i = 0; i < sets.length; i++) {
-      const request = new ListenedRequest({ onOutcome: (outcome) => this.onOutcome(positions[i]!, outcome) });
+      const request = new ListenedRequest(this.slot.client.connection, {
+        onOutcome: (outcome) => this.onOutcome(positions[i]!, outcome),
+      });
       this.slot.client.requests.ask(sets[i]!, request);
     }
     this.onOrdered();

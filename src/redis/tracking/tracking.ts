@@ -10,6 +10,7 @@
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { detach } from '../../base/scheduling/detach.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import { nameOf, nameTextOf } from '../../protocol/databases.js';
 import type { SeenKey } from '../../protocol/requests.js';
@@ -205,7 +206,10 @@ export class Tracking implements Tracker {
     if (awaited.length === 0) return;
     const [key = ''] = named;
     const untilKnown = (): Promise<unknown> => Promise.all(awaited);
-    void (named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.runAsBarrier(untilKnown));
+    detach(
+      named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.runAsBarrier(untilKnown),
+      this.client.connection.onInternalError,
+    );
   }
 
   private mayAccess(key: Uint8Array): boolean {

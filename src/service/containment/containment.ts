@@ -7,6 +7,7 @@ import { DcacheError, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { isQuarantined, Quarantines } from '../../core/cluster/containment/quarantines.js';
 import {
   type Incident,
@@ -21,7 +22,7 @@ import {
   suspectsIn,
   suspectsInSync,
 } from '../../core/cluster/containment/suspect-copies.js';
-import { type ClusterMap, EMPTY_MAP } from '../../core/cluster/map/cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, groupOf } from '../../core/cluster/map/cluster-map.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { keysOfRequest } from '../../core/store/request-keys.js';
@@ -87,7 +88,7 @@ export class Containment {
   }
 
   /** Records a strike against the cause of an error. */
-  strike(incident: Omit<Incident, 'nodeId' | 'atMs'>): void {
+  strike(incident: Omit<Incident, 'nodeId' | 'atMs' | 'epoch'>): void {
     const { nodeId, wallMs } = this.deps;
     // The keys may be views of a buffer that is reused.
     const { culprit } = incident;
@@ -95,7 +96,8 @@ export class Containment {
       typeof culprit === 'string'
         ? culprit
         : culprit.slice(0, LIMITS.maxKeysPerStrike + 1).map((key) => new Uint8Array(key));
-    const whole = { ...incident, culprit: kept, nodeId, atMs: Math.floor(wallMs()) };
+    const epoch = incident.group === undefined ? undefined : groupOf(this.map, incident.group)?.epoch;
+    const whole = { ...incident, culprit: kept, nodeId, epoch, atMs: Math.floor(wallMs()) };
     // While the registry cannot be changed, only the strikes that protect redundancy may pile up.
     if (this.uncommitted.length < LIMITS.maxTriggers || incident.wasInSync === true)
       this.change((entries) => planStrike(entries, whole));
@@ -138,15 +140,20 @@ export class Containment {
   private readonly ownEntries: RegistryPlan = (entries) => {
     const { nodeId, wallMs } = this.deps;
     const { map, ownSuspects } = this;
-    const isHealed = (trigger: Trigger): boolean =>
-      trigger.nodeId === nodeId &&
-      trigger.group !== undefined &&
-      map.groups.length > 0 &&
-      !isQuarantined(trigger, map, ownSuspects);
+    const suspects = [
+      ...ownSuspects,
+      ...suspectsInSync(suspectsIn(entries), map).filter((copy) => copy.nodeId !== nodeId),
+    ];
+    const isHealed = (trigger: Trigger): boolean => {
+      if (trigger.group === undefined || map.groups.length === 0) return false;
+      // The reporter may be gone, so any node decides, unless its map is still the one from before the damage.
+      const isLater = (groupOf(map, trigger.group)?.epoch ?? Infinity) > (trigger.epoch ?? 0);
+      return (isLater || trigger.nodeId === nodeId) && !isQuarantined(trigger, map, suspects);
+    };
     const healed = triggersIn(entries, wallMs()).filter(isHealed);
     return [
       suspectsEntry(nodeId, ownSuspects),
-      ...healed.map((trigger) => triggerEntry({ ...trigger, group: undefined })),
+      ...healed.map((trigger) => triggerEntry({ ...trigger, group: undefined, epoch: undefined })),
     ];
   };
 
@@ -188,24 +195,27 @@ export class Containment {
   private commit(tries: number): void {
     if (this.hasStopped) return;
     let plans: readonly RegistryPlan[] = [];
-    this.deps
-      .commit((entries) => this.changesOf((plans = this.uncommitted), entries))
-      .then(
-        () => {
-          this.isCommitting = false;
-          this.uncommitted = this.uncommitted.filter((plan) => !plans.includes(plan));
-          this.update();
-        },
-        (error: unknown) => {
-          this.isCommitting = false;
-          const level = tries === 10 ? 'warn' : 'debug';
-          this.deps.logger[level](
-            { reason: reasonOf(error) },
-            'an internal error cannot be reported to the cluster yet',
-          );
-          this.commitLater(tries + 1);
-        },
-      );
+    detach(
+      this.deps
+        .commit((entries) => this.changesOf((plans = this.uncommitted), entries))
+        .then(
+          () => {
+            this.isCommitting = false;
+            this.uncommitted = this.uncommitted.filter((plan) => !plans.includes(plan));
+            this.update();
+          },
+          (error: unknown) => {
+            this.isCommitting = false;
+            const level = tries === 10 ? 'warn' : 'debug';
+            this.deps.logger[level](
+              { reason: reasonOf(error) },
+              'an internal error cannot be reported to the cluster yet',
+            );
+            this.commitLater(tries + 1);
+          },
+        ),
+      rethrow,
+    );
   }
 }
 

@@ -52,6 +52,7 @@ export class InternalErrors {
   private readonly deps: InternalErrorsDeps;
   /** By scope and stack, least recent first. */
   private readonly places = new Map<string, { readonly report: InternalErrorReport; readonly loggedAtMs: number }>();
+  private readonly fatalListeners: (() => void)[] = [];
 
   constructor(deps: InternalErrorsDeps = { logger: NULL_LOGGER, metrics: NULL_METRICS, wallMs: () => Date.now() }) {
     this.deps = deps;
@@ -83,6 +84,11 @@ export class InternalErrors {
     };
   }
 
+  /** Calls `listener` when an error is about to end the node. */
+  onFatal(listener: () => void): void {
+    this.fatalListeners.push(listener);
+  }
+
   /** Records an error that has cost at most a connection. */
   readonly onRequestError = (error: unknown): void => void this.record(error, 'request');
 
@@ -107,12 +113,13 @@ export class InternalErrors {
     metrics.counter('internalErrors', { scope }).add();
     if (isLogged) logger.error({ ...fields, scope, count, ...errorFields(error) }, MESSAGES[scope]);
     INTERNAL_ERROR_CHANNEL.publish({ error, scope });
+    if (scope === 'node') for (const listener of this.fatalListeners) listener();
     return summary;
   }
 }
 
 /** Files and threads fail with a plain `Error`, and corrupt input with `MalformedBytes`. */
-function isProgrammingError(thrown: unknown): boolean {
+export function isProgrammingError(thrown: unknown): boolean {
   if (thrown instanceof DcacheError) return thrown.code === 'INTERNAL' && isProgrammingError(thrown.cause);
   return (
     thrown instanceof Error && !(thrown instanceof MalformedBytes) && !['Error', 'AbortError'].includes(thrown.name)

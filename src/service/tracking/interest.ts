@@ -9,6 +9,7 @@ import { LIMITS } from '../../base/limits.js';
 import { forEachPaced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { nameOf } from '../../protocol/databases.js';
 import { Invalidation } from '../../core/store/watch/invalidations.js';
 import type { KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
@@ -138,7 +139,7 @@ export class Interest {
 
   private notify(key: Uint8Array | undefined): Invalidation | undefined {
     const batch = this.batch ?? { keys: [], invalidation: new Invalidation() };
-    if (this.batch === undefined) this.scheduler.soon(() => void this.send(batch));
+    if (this.batch === undefined) this.scheduler.soon(() => detach(this.send(batch), rethrow));
     this.batch = batch;
     if (key === undefined) batch.keys = undefined;
     else batch.keys?.push(copyBytes(key));

@@ -12,6 +12,7 @@ import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from '../../protocol/key-signals.js';
 import { InvalidationQueue, KeyBatch, type Tracker } from './invalidation-queue.js';
@@ -96,7 +97,7 @@ export class TrackedKeys {
     this.maybeSweep();
     if (!this.broadcasters.delete(tracker)) return;
     this.hasStalePrefixes = true;
-    this.cleanup.add(() => void (this.hasStalePrefixes && this.publishPrefixes()));
+    this.cleanup.add(() => detach(this.hasStalePrefixes ? this.publishPrefixes() : undefined, rethrow));
   }
 
   /** Tracks a key. Returns a promise that the read must await, if there is one. The promise never rejects. */
@@ -149,7 +150,7 @@ export class TrackedKeys {
         resolve(isKnown);
       };
       this.awaited.set(settle, address);
-      void this.deps.announce(address, change).then(settle);
+      detach(this.deps.announce(address, change), rethrow, settle);
     });
   }
 
@@ -216,7 +217,7 @@ export class TrackedKeys {
     const byAddress = new Map<string, Uint8Array[]>();
     for (const [key, { address }] of entries)
       if (this.keys.get(key)?.address !== address) addTo(byAddress, address, fromLatin1(key));
-    for (const [address, names] of byAddress) void this.deps.announce(address, { type: 'untrack', names });
+    for (const [address, names] of byAddress) detach(this.deps.announce(address, { type: 'untrack', names }), rethrow);
   }
 
   /** Sweeping only when half of the pairs are stale takes amortized constant time, without an index by reader. */
@@ -267,7 +268,7 @@ export class TrackedKeys {
 
   private reset(): void {
     this.dropAll();
-    if (this.broadcasters.size > 0) void this.resendPrefixes();
+    if (this.broadcasters.size > 0) detach(this.resendPrefixes(), rethrow);
   }
 
   /**
@@ -284,7 +285,7 @@ export class TrackedKeys {
     const { leaders } = this;
     const names = [...new Set([...this.broadcasters].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
     for (const address of this.announced)
-      if (!leaders.includes(address)) void announce(address, { type: 'prefixes', names: [] });
+      if (!leaders.includes(address)) detach(announce(address, { type: 'prefixes', names: [] }), rethrow);
     this.announced = leaders;
     this.hasStalePrefixes = false;
     const answers = await Promise.all(
@@ -294,7 +295,7 @@ export class TrackedKeys {
     this.isResendDue = true;
     scheduler.after(PAUSE_MS, () => {
       this.isResendDue = false;
-      void this.resendPrefixes();
+      detach(this.resendPrefixes(), rethrow);
     });
   }
 }

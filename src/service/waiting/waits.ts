@@ -8,6 +8,7 @@
 import { bytesEqual } from '../../base/bytes.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
+import { detach, rethrow } from '../../base/scheduling/detach.js';
 import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import { type AttemptOutcome, type Attempts, BlockedWait, type Wait } from './blocked-wait.js';
 import { untilTurn, WAKE_UP } from './shared-reads.js';
@@ -194,7 +195,7 @@ export class Waits {
       );
     await new Promise<void>((resolve) => {
       const cancel = scheduler.after(own === undefined ? MAX_PUSH_DELAY_MS : MAX_MOVE_DELAY_MS, resolve);
-      void Promise.all(served).then(cancel).then(resolve);
+      detach(Promise.all(served).then(cancel), rethrow, resolve);
     });
   }
 
@@ -233,7 +234,7 @@ export class Waits {
       owner: undefined,
       isOver: false,
     };
-    void this.enqueue(entry);
+    detach(this.enqueue(entry), rethrow);
     return entry;
   }
 

@@ -1,11 +1,13 @@
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { PendingRequests, type PendingRequest, keyLocked } from '../../../src/actors/data/pending-request.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
 import { awaitReply } from '../../../src/service/ask.js';
+import { InternalErrors } from '../../../src/service/containment/internal-errors.js';
 import { pendingRequest } from '../../support/callers.js';
+import { PlantedBug } from '../../support/planted-bug.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const GET: KvRequest = { type: 'get', key: Uint8Array.of(1) };
@@ -21,6 +23,7 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
   refused = [];
   requests = new PendingRequests(scheduler, {
+    errors: new InternalErrors(),
     deadlineError: () => TOO_LATE,
     onForwardFailed: (pending) => refused.push(pending),
   });
@@ -128,4 +131,21 @@ test('a request counts as a sole attempt only if it was accepted, and neither re
     false,
     false,
   ]);
+});
+
+test.each(['accepted', 'applying'] as const)('a bug in a write that is %s is reported by that stage', async (stage) => {
+  const reply = accept({ type: 'flush' });
+  routed[0]!.enter(stage);
+  routed[0]!.interrupt(new PlantedBug());
+  await expect(reply).rejects.toMatchObject({ code: stage === 'applying' ? 'INTERNAL' : 'INTERNAL_NOT_APPLIED' });
+});
+
+test('a request whose end is interrupted is released, and its caller is told', async () => {
+  const reply = accept({ type: 'flush' });
+  vi.spyOn(requests, 'onSettled').mockImplementationOnce(() => {
+    throw new PlantedBug();
+  });
+  routed[0]!.done({ type: 'flush', removed: 1 });
+  await expect(reply).rejects.toMatchObject({ code: 'INTERNAL' });
+  expect([requests.count, requests.bytes, requests.errors.reports.length]).toEqual([0, 0, 1]);
 });

@@ -7,6 +7,7 @@ import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { eventLoopScheduler, type Scheduler } from '../../../src/base/scheduling/scheduler.js';
 import { encodeReply, encodeResolution } from '../../../src/protocol/completions.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
+import { InternalErrors } from '../../../src/service/containment/internal-errors.js';
 
 beforeEach(() => void vi.useFakeTimers({ now: 0 }));
 afterEach(() => void vi.useRealTimers());
@@ -47,6 +48,7 @@ async function outcomesOf(answer: Answer, isIsolated: boolean): Promise<string[]
   });
   const requests = new PendingRequests(scheduler, {
     doubts,
+    errors: new InternalErrors(),
     deadlineError: () => new DcacheError('DEADLINE_EXCEEDED', 'no reply'),
     onForwardFailed: (pending, failure) => pending.failed(failure),
   });

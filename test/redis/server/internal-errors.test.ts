@@ -1,6 +1,7 @@
 /** Tests what an internal error costs the clients of a Redis port (I163). */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { internalFailure } from '../../../src/base/errors.js';
+import { RedisClient } from '../../../src/redis/client/redis-client.js';
 import { ReplyBuffer } from '../../../src/redis/resp/reply-buffer.js';
 import { RequestParser } from '../../../src/redis/resp/request-parser.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
@@ -52,4 +53,22 @@ test('a connection whose input cannot be parsed gets its earlier replies and an 
   expect(await client.reply()).toBe('$1\r\nk\r\n');
   expect(await client.reply()).toContain('internal error, nothing was changed');
   expect(await (await port.connect()).ask('PING')).toBe('+PONG\r\n');
+});
+
+test('a command that has left its key held is the last of its connection', async () => {
+  vi.spyOn(port.cache.service, 'submitWithRetry').mockImplementationOnce(() => {
+    throw new PlantedBug();
+  });
+  const client = await port.connect();
+  client.send(Buffer.concat([request('SET', 'k', 'v'), request('GET', 'k')]));
+  expect(await client.rest()).toBe(`-ERR outcome unknown: ${internalFailure(true).message}\r\n`);
+});
+
+test('an EXEC that meets a bug claims no outcome, and leaves no transaction open', async () => {
+  vi.spyOn(RedisClient.prototype, 'endTransaction').mockImplementationOnce(() => {
+    throw new PlantedBug();
+  });
+  const client = await port.connect();
+  client.send(Buffer.concat([request('MULTI'), request('INCR', 'k'), request('EXEC'), request('PING')]));
+  expect(await client.rest()).toBe(`+OK\r\n+QUEUED\r\n-ERR ${internalFailure(true).message}\r\n`);
 });

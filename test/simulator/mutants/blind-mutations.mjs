@@ -47,8 +47,8 @@ export const BLIND_MUTATIONS = [
     breaks: 'I158 c: the issuer keeps the reply to a DEL',
     scenario: 'the decision of a blind DEL is in doubt',
     file: 'src/actors/ecc/transactions/coordinator.ts',
-    find: 'keepReplies(batch, (answers = blind.answersAfterVotes(requests)));',
-    put: 'answers = blind.answersAfterVotes(requests);',
+    find: 'if (keepsReplies) keepReplies(batch, answers);',
+    put: '',
   },
   {
     name: 'bulk-set-passes-lock',

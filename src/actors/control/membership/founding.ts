@@ -7,6 +7,7 @@ import { DcacheError, UnsafeAddress } from '../../../base/errors.js';
 import { isClusterId } from '../../../base/ids.js';
 import type { Prng } from '../../../base/prng.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { decideAdmission, type Admission, type PeerAnswer } from '../../../core/cluster/membership/admission.js';
 import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { HELLO_TIMEOUT_MS, type PeerTransport } from '../ports.js';
@@ -49,7 +50,7 @@ export class Founding {
   }
 
   start(): void {
-    this.round().catch((error: unknown) => this.deps.onFailure(error));
+    detach(this.round(), (error: unknown) => this.deps.onFailure(error));
   }
 
   stop(): void {

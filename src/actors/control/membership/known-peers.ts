@@ -10,6 +10,7 @@
  *   address, so a node that cannot reach it asks another member for it.
  */
 import { DcacheError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { HELLO_TIMEOUT_MS, type PeerTransport } from '../ports.js';
 
@@ -49,9 +50,12 @@ export class KnownPeers {
     this.isSearching = true;
     const { founders, self } = this.deps;
     const others = founders.filter(({ nodeId }) => nodeId !== self.nodeId);
-    Promise.all(others.map(({ controlAddress }) => this.ask(controlAddress)))
-      .finally(() => (this.isSearching = false))
-      .catch((error: unknown) => this.deps.onFailure(error));
+    detach(
+      Promise.all(others.map(({ controlAddress }) => this.ask(controlAddress))).finally(
+        () => (this.isSearching = false),
+      ),
+      (error: unknown) => this.deps.onFailure(error),
+    );
   }
 
   /**
@@ -61,14 +65,14 @@ export class KnownPeers {
   findLeader(memberAddresses: readonly string[]): void {
     const address = memberAddresses[this.leaderQueries++ % memberAddresses.length];
     if (address === undefined) return;
-    this.deps.transport
-      .join(address, false, HELLO_TIMEOUT_MS)
-      .then(async (answer) => {
+    detach(
+      this.deps.transport.join(address, false, HELLO_TIMEOUT_MS).then(async (answer) => {
         if (answer.type === 'ask-leader' && answer.controlAddress !== undefined) await this.ask(answer.controlAddress);
-      })
-      .catch((error: unknown) => {
+      }),
+      (error: unknown) => {
         if (!(error instanceof DcacheError)) this.deps.onFailure(error);
-      });
+      },
+    );
   }
 
   private async ask(controlAddress: string): Promise<void> {

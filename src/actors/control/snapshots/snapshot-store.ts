@@ -7,6 +7,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { Dictionaries } from '../../../core/cluster/dictionaries/dictionaries.js';
 import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
 import type { Members } from '../../../core/cluster/membership/members.js';
@@ -154,7 +155,7 @@ export class SnapshotStore {
     if (snapshot === 'unavailable') return;
     const named = this.currentFile()?.name;
     const kept = [...(named === undefined ? [] : [named]), ...this.restoring.map(({ name }) => name)];
-    this.files.removeUpTo(snapshot.metadata.index, kept).catch((error: unknown) => {
+    detach(this.files.removeUpTo(snapshot.metadata.index, kept), (error: unknown) => {
       // Old files only waste disk space, and the next snapshot removes them.
       this.logger.warn(errorFields(error), 'old snapshots could not be removed');
     });

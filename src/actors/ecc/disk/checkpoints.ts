@@ -14,6 +14,7 @@ import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
 import { AsyncJob } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import { type ClusterHealth, isSuspect } from '../../../core/cluster/health/node-health.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../core/cluster/membership/members.js';
@@ -418,12 +419,15 @@ export class Checkpoints {
       }
       if (isReplaced) this.step();
     };
-    journal.end().then(onEnded, (error: unknown) => {
-      this.watch.onFailure(error);
-      // The remaining files would be mistaken for everything that this incarnation has acknowledged.
-      if (this.state === 'ending')
-        this.cancelCheck = scheduler.after(rules.flushIntervalMs, () => this.closeJournal(journal));
-    });
+    detach(
+      journal.end().then(onEnded, (error: unknown) => {
+        this.watch.onFailure(error);
+        // The remaining files would be mistaken for everything that this incarnation has acknowledged.
+        if (this.state === 'ending')
+          this.cancelCheck = scheduler.after(rules.flushIntervalMs, () => this.closeJournal(journal));
+      }),
+      rethrow,
+    );
   }
 
   private cutNext(journal: Journal, groups: readonly PersistedGroup[]): void {
@@ -465,19 +469,22 @@ export class Checkpoints {
     const onWritten = (): void => {
       next.state = 'written';
     };
-    void deps.disk
-      .writeImage(
-        id,
-        takeWhile(cut.pieces, () => group.next === next),
-        (bytes) => job.turn(bytes),
-      )
-      .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error))
-      .then(() => {
+    detach(
+      deps.disk
+        .writeImage(
+          id,
+          takeWhile(cut.pieces, () => group.next === next),
+          (bytes) => job.turn(bytes),
+        )
+        .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error)),
+      rethrow,
+      () => {
         cut.end();
         job.end();
         this.job = undefined;
         this.step();
-      });
+      },
+    );
   }
 
   private maybeCommitImage(journal: Journal, group: PersistedGroup, next: NextImage): void {
@@ -486,15 +493,18 @@ export class Checkpoints {
     if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
     if (journal.flushed < next.recorded) return;
     next.state = 'naming';
-    deps.disk.nameImage(group.id).then(
-      () => {
-        if (group.next !== next) return;
-        group.onImageCommitted(next);
-        if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
-        deps.onProgress(group.id);
-        this.step();
-      },
-      (error: unknown) => this.onImageFailed(group, next, error),
+    detach(
+      deps.disk.nameImage(group.id).then(
+        () => {
+          if (group.next !== next) return;
+          group.onImageCommitted(next);
+          if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
+          deps.onProgress(group.id);
+          this.step();
+        },
+        (error: unknown) => this.onImageFailed(group, next, error),
+      ),
+      rethrow,
     );
   }
 
@@ -506,7 +516,7 @@ export class Checkpoints {
   }
 
   private removeImage(group: number): void {
-    this.deps.disk.removeImage(group).catch((error: unknown) => this.watch.onFailure(error));
+    detach(this.deps.disk.removeImage(group), (error: unknown) => this.watch.onFailure(error));
   }
 
   private onDiskHealthy(): void {

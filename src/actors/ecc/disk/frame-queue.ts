@@ -7,6 +7,7 @@
  * all kept frames are written again.
  */
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { OutstandingWrite } from '../../runtime/flush-watchdog.js';
 import { FlushWindow } from './flush-window.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
@@ -119,7 +120,7 @@ export class FrameQueue<Frame extends QueuedFrame> {
     const { file, offset, bytes, flushes } = frame;
     if (flushes) return this.awaitFlush(1, bytes.length, this.deps.disk.writeJournal(file, offset, bytes, true));
     this.write = { bytes: bytes.length };
-    this.deps.disk.writeJournal(file, offset, bytes, false).then(this.onWritten, this.onWriteFailed);
+    detach(this.deps.disk.writeJournal(file, offset, bytes, false).then(this.onWritten, this.onWriteFailed), rethrow);
   }
 
   private readonly onWritten = (): void => {
@@ -150,26 +151,29 @@ export class FrameQueue<Frame extends QueuedFrame> {
     const startedAtMs = scheduler.nowMs();
     const wereWritten = this.written > 0;
     this.flush = { bytes };
-    flushed.then(
-      () => {
-        this.flush = undefined;
-        if (this.state === 'stopped') return;
-        const tookMs = scheduler.nowMs() - startedAtMs;
-        const frames = this.frames.splice(0, count);
-        if (wereWritten) {
-          this.written -= count;
-          this.unflushedBytes -= bytes;
-        }
-        this.urgent = Math.max(0, this.urgent - count);
-        this.hasFailed = this.state !== 'running';
-        this.window.onFlushed(bytes, tookMs);
-        this.deps.onFlushed(frames, bytes, tookMs);
-        this.step();
-      },
-      (error: unknown) => {
-        this.flush = undefined;
-        this.onFailure(error);
-      },
+    detach(
+      flushed.then(
+        () => {
+          this.flush = undefined;
+          if (this.state === 'stopped') return;
+          const tookMs = scheduler.nowMs() - startedAtMs;
+          const frames = this.frames.splice(0, count);
+          if (wereWritten) {
+            this.written -= count;
+            this.unflushedBytes -= bytes;
+          }
+          this.urgent = Math.max(0, this.urgent - count);
+          this.hasFailed = this.state !== 'running';
+          this.window.onFlushed(bytes, tookMs);
+          this.deps.onFlushed(frames, bytes, tookMs);
+          this.step();
+        },
+        (error: unknown) => {
+          this.flush = undefined;
+          this.onFailure(error);
+        },
+      ),
+      rethrow,
     );
   }
 

@@ -12,6 +12,7 @@ import type { BufferPool } from '../../../base/buffer-pool.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import {
   finishFrame,
   FRAME_HEAD_BYTES,
@@ -282,17 +283,20 @@ export class Journal {
     const end = Math.min(first, this.flushedFile);
     if (this.isTrimming || this.state !== 'open' || oldest >= end) return;
     this.isTrimming = true;
-    this.deps.disk.removeJournal(oldest).then(
-      () => {
-        this.files.delete(oldest);
-        this.bytes = this.bytesFrom(0);
-        this.isTrimming = false;
-        this.trim(end);
-      },
-      (error: unknown) => {
-        this.isTrimming = false;
-        this.deps.onFailure(error);
-      },
+    detach(
+      this.deps.disk.removeJournal(oldest).then(
+        () => {
+          this.files.delete(oldest);
+          this.bytes = this.bytesFrom(0);
+          this.isTrimming = false;
+          this.trim(end);
+        },
+        (error: unknown) => {
+          this.isTrimming = false;
+          this.deps.onFailure(error);
+        },
+      ),
+      rethrow,
     );
   }
 

@@ -57,6 +57,9 @@ export class ErrorBoundary {
   readonly guard = (task: () => void, job?: JobName): void =>
     this.run(task, job === undefined || job === 'flush' ? job : 'maintenance');
 
+  /** The boundary of the service's detached work. A restart replaces its locks and queues. */
+  readonly onTaskError = (error: unknown): void => this.contain(error, undefined);
+
   /** Records an error that has changed nothing. */
   record(error: unknown): void {
     this.deps.record(error);

@@ -30,6 +30,7 @@ import { PrimaryRecompression } from './primary-recompression.js';
 import type { ErrorBoundary } from './error-boundary.js';
 import type { PausableJob } from '../../../core/cluster/containment/strikes.js';
 import { isInternalError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const REPLY_TIMEOUT_MS = 50;
@@ -402,24 +403,27 @@ class RemoteMaintenance {
   private fetch(number: number, work: () => void, resume: () => void, name?: string): void {
     const { rebuilder, position, logger } = this.deps;
     this.isFetching = true;
-    rebuilder.rebuild(position, [number]).then(
-      () => {
-        this.isFetching = false;
-        if (!this.deps.mayChange()) return;
-        if (this.deps.boundary.run(() => this.deps.change(work).index > 0, 'maintenance') === true)
-          this.failedAttempts.clear();
-        else this.onAttemptFailed(name);
-        resume();
-      },
-      (error: unknown) => {
-        this.isFetching = false;
-        this.onAttemptFailed(name);
-        if (isInternalError(error)) return this.deps.boundary.record(error);
-        logger.warn(
-          { position, number, ...errorFields(error) },
-          'skipped maintenance of a segment that is no longer local',
-        );
-      },
+    detach(
+      rebuilder.rebuild(position, [number]).then(
+        () => {
+          this.isFetching = false;
+          if (!this.deps.mayChange()) return;
+          if (this.deps.boundary.run(() => this.deps.change(work).index > 0, 'maintenance') === true)
+            this.failedAttempts.clear();
+          else this.onAttemptFailed(name);
+          resume();
+        },
+        (error: unknown) => {
+          this.isFetching = false;
+          this.onAttemptFailed(name);
+          if (isInternalError(error)) return this.deps.boundary.record(error);
+          logger.warn(
+            { position, number, ...errorFields(error) },
+            'skipped maintenance of a segment that is no longer local',
+          );
+        },
+      ),
+      this.deps.boundary.onTaskError,
     );
   }
 }

@@ -3,6 +3,7 @@
  * may need several rounds, because a head names further records, and all must be readable at the same time.
  */
 import { asDcacheError, isInternalError, DcacheError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { PageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { RecordPart } from '../../../core/store/segments/decoded-record.js';
 import type { Location } from '../../../core/store/segments/layout.js';
@@ -43,23 +44,16 @@ export class RequestRecords {
     resume: () => void,
     part: RecordPart = 'record',
   ): void {
-    this.holdOf(pending)
-      .fetch(locations, part)
-      .then(
-        () => {
-          if (!pending.settled) resume();
-          if (pending.settled) this.release(pending);
-        },
-        (error: unknown) => {
-          const cause = asDcacheError(error);
-          this.release(pending);
-          pending.failed(
-            pending.mayHaveApplied && !isInternalError(cause)
-              ? new DcacheError('OUTCOME_UNKNOWN', cause.message, { cause })
-              : cause,
-          );
-        },
-      );
+    const onError = (error: unknown): void => {
+      const cause = asDcacheError(error);
+      this.release(pending);
+      if (!pending.mayHaveApplied || isInternalError(cause)) pending.failed(cause);
+      else pending.failed(new DcacheError('OUTCOME_UNKNOWN', cause.message, { cause }));
+    };
+    detach(this.holdOf(pending).fetch(locations, part), onError, () => {
+      if (!pending.settled) resume();
+      if (pending.settled) this.release(pending);
+    });
   }
 
   release(pending: PendingRequest): void {

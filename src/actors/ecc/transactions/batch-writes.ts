@@ -7,6 +7,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { LARGE_COMMAND } from '../../../base/scheduling/slices.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { lengthOf } from '../../../core/store/collections/hash-answers.js';
 import { removeKeys } from '../../../core/store/remove-keys.js';
 import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
@@ -301,14 +302,17 @@ export class BatchWrites {
 
   private decode(applying: ApplyState, needed: readonly number[]): void {
     const { rebuilder, position, logger, scheduler } = this.deps.partition;
-    (applying.hold ??= rebuilder.hold(position)).fetch(needed, 'record').then(
-      () => scheduler.soon(() => this.tryApplyNext(applying)),
-      (error: unknown) => {
-        logger.debug(errorFields(error), 'a staged batch waits for records');
-        releaseRecords(applying);
-        applying.maxWrites = 1;
-        this.scheduleApply(applying, RETRY_MS);
-      },
+    detach(
+      (applying.hold ??= rebuilder.hold(position)).fetch(needed, 'record').then(
+        () => scheduler.soon(() => this.tryApplyNext(applying)),
+        (error: unknown) => {
+          logger.debug(errorFields(error), 'a staged batch waits for records');
+          releaseRecords(applying);
+          applying.maxWrites = 1;
+          this.scheduleApply(applying, RETRY_MS);
+        },
+      ),
+      this.deps.partition.boundary.onTaskError,
     );
   }
 

@@ -16,6 +16,7 @@ import {
 import { LIMITS } from '../../../base/limits.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { completionsOf, FENCED } from '../../../protocol/completions.js';
 import { noScripts, type ScriptReply } from '../../../core/store/scripts.js';
 import { isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
@@ -102,7 +103,7 @@ export class Coordinator {
       names: [],
       complete: this.completeAll,
     } as const;
-    if (mode === 'mark') void this.completeAll([program]);
+    if (mode === 'mark') completeAlone(program);
     else this.enqueue(program, mode);
   }
 
@@ -116,7 +117,8 @@ export class Coordinator {
     if (usedKey !== undefined) names.push(toLatin1(usedKey));
     const { queues } = this.deps.transactions.shared;
     const joinsAny = mode === 'write' && !isStaged(request) && usesAllKeys(program.command);
-    void queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names, joinsAny }, completeNext);
+    const queued = queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names, joinsAny }, completeNext);
+    detach(queued, (error) => program.pending.interrupt(error));
   }
 
   private async complete(all: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void> {
@@ -141,23 +143,28 @@ export class Coordinator {
         onProgress?.(nowMs);
       });
       if (slot !== undefined) await slot;
-      if (!scheduler.work.hasTime()) await this.nextTurn(all);
-      if (claim !== undefined) await this.untilBatchMayRun(all, claim);
-      if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
-      const batch = all.filter(({ pending }) => !pending.settled);
-      const startMs = scheduler.nowMs();
-      const next = await this.attempt(
-        { ...first, ageMs, isFirstTry: tries === 0 },
-        batch,
-        timeouts,
-        copyHorizonMs(failedMs),
-        claim,
-      );
-      if (claim !== undefined) transactions.shared.runningBatches--;
-      claim?.release();
-      failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
-      if (next === 'done' && batch.length > 0) queue.onCompleted(scheduler.nowMs());
-      queue.leave();
+      let batch: readonly QueuedProgram[];
+      let next: AttemptOutcome;
+      let isCounted = false;
+      try {
+        if (!scheduler.work.hasTime()) await this.nextTurn(all);
+        if (claim !== undefined) {
+          await this.untilBatchMayRun(all, claim);
+          transactions.shared.runningBatches++;
+          isCounted = true;
+        }
+        if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
+        batch = all.filter(({ pending }) => !pending.settled);
+        const startMs = scheduler.nowMs();
+        const home = { ...first, ageMs, isFirstTry: tries === 0 };
+        next = await this.attempt(home, batch, timeouts, copyHorizonMs(failedMs), claim);
+        failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
+        if (next === 'done' && batch.length > 0) queue.onCompleted(scheduler.nowMs());
+      } finally {
+        if (isCounted) transactions.shared.runningBatches--;
+        claim?.release();
+        queue.leave();
+      }
       if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
       if (next === 'separate') for (const queued of batch) await queued.complete([queued], onProgress);
       if (next === 'separate' || next === 'done') return;
@@ -168,8 +175,7 @@ export class Coordinator {
       if (next === 'conflict' && claim === undefined) onLockWait(batch, scheduler.nowMs());
       if (next === 'conflict' && first.mode === 'mark') return this.enqueue(first, 'read');
       // The others of their queue may not need the key or partition that they have to wait for.
-      if (next !== 'conflict' && onProgress !== undefined)
-        return batch.forEach((queued) => void queued.complete([queued]));
+      if (next !== 'conflict' && onProgress !== undefined) return batch.forEach(completeAlone);
       if (next === 'locked' || next === 'reserved') {
         await (next === 'locked' ? this.waitForLocks(batch) : this.waitForBlockedClients(batch, tries));
         continue;
@@ -189,11 +195,10 @@ export class Coordinator {
   }
 
   private async untilBatchMayRun(programs: readonly QueuedProgram[], claim: ExecutionClaim): Promise<void> {
-    const { routes, shared } = this.deps.transactions;
+    const { routes } = this.deps.transactions;
     await claim.acquire();
     while (routes.defersBatches === true && programs.some(({ pending }) => !pending.settled))
       await this.waitForLocks(programs);
-    shared.runningBatches++;
   }
 
   /** Many waiting programs ask less often, so that they leave the CPU to the holder of the locks. */
@@ -256,7 +261,7 @@ export class Coordinator {
     try {
       const requests = batch.map((queued) => queued.request);
       let answers = await attempt.execute(requests);
-      const isStopped = answers.some((answer) => answer.isStopped);
+      let isStopped = answers.some((answer) => answer.isStopped);
       if (isStopped && batch.length > 1) return 'separate';
       if (!isStopped && attempt.hasWrites) {
         // The replies are logged too.
@@ -273,13 +278,19 @@ export class Coordinator {
       }
       // A stopped program may have run on marked keys that never had these values at the same time.
       if (!isStopped || request.script.readsOnly) await attempt.prepare();
+      if (!isStopped && attempt.hasWrites && keepsReplies) {
+        answers = blind.answersAfterVotes(requests);
+        isStopped = answers.some((answer) => answer.isStopped);
+        if (isStopped && batch.length > 1) return 'separate';
+      }
+      // A stopped program has answered that nothing was changed (I163).
       if (!isStopped && attempt.hasWrites) {
         if (!isWanted()) return 'conflict';
-        if (keepsReplies) keepReplies(batch, (answers = blind.answersAfterVotes(requests)));
+        if (keepsReplies) keepReplies(batch, answers);
         mayBeCommitted = true;
         for (const { pending } of batch) pending.enter('applying');
         await attempt.decide();
-        void this.resolver.deliver(id);
+        detach(this.resolver.deliver(id), this.deps.boundary.onTaskError);
       }
       if (!isStopped) metrics.counter('transactions', { kind: mayBeCommitted ? 'write' : 'read' }).add(batch.length);
       for (const [i, { encodedReply }] of answers.entries())
@@ -311,10 +322,11 @@ export class Coordinator {
       return batch.length > 1 ? 'separate' : failAll(batch, failure);
     } finally {
       this.running.delete(id);
+      if (hasPassedGate) gate.passed--;
+      // If this fails, the participants ask for the outcome.
+      if (!mayBeCommitted) detach(attempt.abort(), (error) => this.deps.boundary.record(error));
       if (home.pending.homeKey !== undefined)
         transactions.shared.homes.onAttempt(attempt.isContended, scheduler.nowMs());
-      if (hasPassedGate) gate.passed--;
-      if (!mayBeCommitted) void attempt.abort();
     }
   }
 
@@ -367,10 +379,18 @@ function onLockWait(programs: readonly QueuedProgram[], nowMs: number): void {
   for (const { pending } of programs) if (!pending.settled) pending.onLockWait(nowMs);
 }
 
+function completeAlone(program: QueuedProgram): void {
+  detach(program.complete([program]), (error) => program.pending.interrupt(error));
+}
+
 async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedProgram[]> {
   const batch = waiting.splice(0, sharingCount(waiting));
-  // No program times out in a queue that advances.
-  await batch[0]?.complete(batch, (nowMs) => onLockWait([...batch, ...waiting], nowMs));
+  try {
+    // No program times out in a queue that advances.
+    await batch[0]?.complete(batch, (nowMs) => onLockWait([...batch, ...waiting], nowMs));
+  } catch (error) {
+    for (const { pending } of batch) pending.interrupt(error);
+  }
   return batch;
 }
 

@@ -7,12 +7,13 @@
  * The programs of one event-loop iteration share their messages, but succeed or fail separately.
  */
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
 import type { ScriptedTransaction } from '../../../protocol/programs.js';
@@ -109,7 +110,11 @@ export class OptimisticReads {
     pending.setQueued(true);
     batch.keys += reads.length;
     batch.bytes += pending.bytes;
-    if (batch.programs.push({ pending, request, reads }) === 1) void this.complete(batch);
+    if (batch.programs.push({ pending, request, reads }) > 1) return;
+    detach(this.complete(batch), (error) => {
+      if (this.open === batch) this.open = undefined;
+      for (const program of batch.programs) program.pending.interrupt(error);
+    });
   }
 
   /** Answers a message of another node. */
@@ -126,20 +131,18 @@ export class OptimisticReads {
     return response;
   }
 
-  /** Never rejects. */
   private async complete(batch: Batch): Promise<void> {
     const { scheduler } = this.deps;
     const queue = batch.keys > THRESHOLDS.optimisticBatchKeys ? this.wide : this.narrow;
     await (queue.enter() ?? new Promise<void>((resolve) => scheduler.nextIteration(resolve)));
-    if (!scheduler.work.hasTime()) await this.nextTurn(batch.programs[0]!);
-    if (this.open === batch) this.open = undefined;
-    for (const { pending } of batch.programs) pending.setQueued(false);
     try {
+      if (!scheduler.work.hasTime()) await this.nextTurn(batch.programs[0]!);
+      if (this.open === batch) this.open = undefined;
+      for (const { pending } of batch.programs) pending.setQueued(false);
       await this.attempt(batch.programs.filter(({ pending }) => !pending.settled));
-    } catch (error) {
-      for (const { pending } of batch.programs) pending.failed(asDcacheError(error));
+    } finally {
+      queue.leave();
     }
-    queue.leave();
   }
 
   private async attempt(programs: readonly Program[]): Promise<void> {

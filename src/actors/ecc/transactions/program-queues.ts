@@ -71,12 +71,17 @@ export class ProgramQueues<Program extends Contender> {
     if (joined !== undefined) return;
     this.open.add(queue);
     if (program.joinsAny === true) this.mixed.add(queue);
-    while (queue.waiting.length > 0) {
-      queue.advancedAtMs = this.nowMs();
-      for (const done of await run(queue.waiting)) this.remove(done);
+    try {
+      while (queue.waiting.length > 0) {
+        queue.advancedAtMs = this.nowMs();
+        for (const done of await run(queue.waiting)) this.remove(done);
+      }
+    } finally {
+      this.open.delete(queue);
+      this.mixed.delete(queue);
+      // After an error, the other programs are left to their deadlines.
+      for (const left of queue.waiting) this.remove(left);
     }
-    this.open.delete(queue);
-    this.mixed.delete(queue);
   }
 
   private mixedQueue(): ProgramQueue<Program> | undefined {

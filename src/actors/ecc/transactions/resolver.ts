@@ -3,6 +3,7 @@
  * participant has made it durable. As a participant, it asks the home partition about each lockset that has been idle.
  */
 import { DcacheError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { isTransactionNote } from '../../../core/replication/notes.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import type { Lockset } from './lock-table.js';
@@ -74,10 +75,11 @@ export class Resolver {
 
   /** Call it periodically while the partition may be changed. */
   step(): void {
-    const { primary, scheduler } = this.deps;
+    const { primary, scheduler, boundary } = this.deps;
     const nowMs = scheduler.nowMs();
     for (const lockset of this.locks.table.locksets.values())
-      if (lockset.queryAtMs + (lockset.mode === 'mark' ? MARK_DELAY_MS : 0) <= nowMs) void this.query(lockset);
+      if (lockset.queryAtMs + (lockset.mode === 'mark' ? MARK_DELAY_MS : 0) <= nowMs)
+        detach(this.query(lockset), boundary.onTaskError);
     for (const [id, { open, sendAtMs }] of this.records) {
       if (open.size === 0) {
         this.records.delete(id);
@@ -85,12 +87,12 @@ export class Resolver {
       } else if (sendAtMs <= nowMs && this.resending < MAX_RESENDS) {
         const { size } = open;
         this.resending += size;
-        void this.deliver(id).then(() => (this.resending -= size));
+        detach(this.deliver(id), boundary.onTaskError, () => (this.resending -= size));
       }
     }
   }
 
-  /** Sends the commit to the participants, if its record is committed. Never rejects. */
+  /** Sends the commit to the participants, if its record is committed. */
   async deliver(id: string): Promise<void> {
     const { primary, scheduler } = this.deps;
     const record = this.restored?.get(id);

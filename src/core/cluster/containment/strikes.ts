@@ -26,6 +26,8 @@ export interface Incident {
   readonly error: string;
   /** The group, if a copy has become suspect. */
   readonly group?: number | undefined;
+  /** The group's epoch at that time. */
+  readonly epoch?: number | undefined;
   /** Whether that copy was in sync, so that the group has lost redundancy. */
   readonly wasInSync?: boolean;
   /** Whether it quarantines its trigger at once. */
@@ -33,7 +35,7 @@ export interface Incident {
 }
 
 /** The record of one trigger. Its fields describe the latest incident. */
-export interface Strikes extends Pick<Incident, 'partition' | 'nodeId' | 'atMs' | 'error' | 'group'> {
+export interface Strikes extends Pick<Incident, 'partition' | 'nodeId' | 'atMs' | 'error' | 'group' | 'epoch'> {
   readonly count: number;
   /** The IDs of the latest incidents. */
   readonly ids: readonly string[];
@@ -122,7 +124,7 @@ export function planStrike(entries: RegistryEntries, incident: Incident): Regist
   const struck = names.map((name): Trigger => {
     const before = knownAs(name);
     const count = Math.max((before?.count ?? 0) + 1, isFinal === true || isWrong ? STRIKES_TO_QUARANTINE : 0);
-    const lostIn = group ?? before?.group;
+    const lossOf = group === undefined ? before : incident;
     const [kind, subject] = name;
     const ids = [...(before?.ids ?? []), id].slice(-STRIKES_TO_QUARANTINE);
     return {
@@ -134,7 +136,7 @@ export function planStrike(entries: RegistryEntries, incident: Incident): Regist
       nodeId,
       atMs,
       error,
-      ...(lostIn !== undefined && { group: lostIn }),
+      ...(lossOf?.group !== undefined && { group: lossOf.group, epoch: lossOf.epoch }),
     };
   });
   const others = listed.filter(({ kind, subject }) => !names.some((name) => name[0] === kind && name[1] === subject));

@@ -12,6 +12,7 @@ import type { BackoffRange } from '../../../base/backoff.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { encodePeerMessage } from '../../../core/raft/message-codec.js';
 import type { PeerMessage } from '../../../core/raft/messages.js';
@@ -78,8 +79,8 @@ export class PeerLink {
     this.dialer = dialer;
     this.peer = peer;
     this.listener = listener;
-    this.reconnector = new Reconnector(pauses, eventLoopScheduler, () => void this.connect());
-    void this.connect();
+    this.reconnector = new Reconnector(pauses, eventLoopScheduler, () => detach(this.connect(), rethrow));
+    detach(this.connect(), rethrow);
   }
 
   get connected(): boolean {

@@ -8,6 +8,7 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { decodePeerMessage } from '../../../core/raft/message-codec.js';
 import type { Link } from '../../link/link.js';
@@ -130,13 +131,15 @@ export class PeerServer {
   }
 
   private answer<Response>(answer: sendUnaryData<Response>, work: () => Promise<Response>): void {
-    Promise.resolve()
-      .then(work)
-      .then(
-        (response) => answer(null, response),
-        (error: unknown) => answer(this.refusalOf(error)),
-      )
-      .catch((error: unknown) => this.logger.error(errorFields(error), 'a reply to a peer could not be sent'));
+    detach(
+      Promise.resolve()
+        .then(work)
+        .then(
+          (response) => answer(null, response),
+          (error: unknown) => answer(this.refusalOf(error)),
+        ),
+      (error: unknown) => this.logger.error(errorFields(error), 'a reply to a peer could not be sent'),
+    );
   }
 
   /**

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import type { PeerHandler, SnapshotReceiver } from '../../../actors/control/ports.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { decodePeerMessage, encodePeerMessage } from '../../../core/raft/message-codec.js';
 import type { SnapshotMessage } from '../../../core/raft/messages.js';
@@ -43,7 +44,7 @@ export async function streamSnapshot(
     finished.abort();
     // The call must not be cancelled from within an HTTP/2 read callback (peer-link.ts).
     setImmediate(() => stream?.cancel());
-    answered.catch(() => undefined); // The error of the cancelled call is expected.
+    detach(answered, () => undefined); // The error of the cancelled call is expected.
     throw error;
   }
 }

@@ -4,6 +4,7 @@ import type { WorkingMemory } from '../../../service/working-memory.js';
 import type { DataPeer } from '../../../core/cluster/view.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { Caller } from '../../../protocol/replies.js';
 import type { KvRequest } from '../../../protocol/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
@@ -53,20 +54,18 @@ export class SessionForwarder implements Forwarder {
       const inProgress = `${pending} requests to ${clientAddress} are in flight, the limit is ${LIMITS.maxRequestsInFlight}`;
       return caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}; wait for some of them`));
     }
-    used.session.execute(request, timeoutMs, true).then(
-      (reply) => caller.onReply(reply),
-      (error: unknown) => {
-        const failure = asDcacheError(error);
-        used.hasFailed ||= failure.code === 'UNREACHABLE';
-        caller.onFailure(failure);
-      },
-    );
+    const onError = (error: unknown): void => {
+      const failure = asDcacheError(error);
+      used.hasFailed ||= failure.code === 'UNREACHABLE';
+      caller.onFailure(failure);
+    };
+    detach(used.session.execute(request, timeoutMs, true), onError, (reply) => caller.onReply(reply));
   }
 
   prepare(clientAddress: string): void {
     const used = this.sessions.get(clientAddress) ?? this.open(clientAddress);
     used.usedAtMs = performance.now();
-    void used.session.prepare();
+    detach(used.session.prepare(), rethrow);
   }
 
   cannotConnect(clientAddress: string): boolean {

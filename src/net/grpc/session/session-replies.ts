@@ -59,6 +59,7 @@ export class SessionReplies {
   private readonly sink: SessionSink;
   private readonly takeTopology: () => SessionResponse['topology'];
   private readonly onFlushed: () => void;
+  private readonly onInternalError: (error: unknown) => void;
   private readonly forwardingPort: SessionResponse['forwardingPort'];
   private replies: WireKvReply[] = [];
   private grants: number[] = [];
@@ -82,6 +83,7 @@ export class SessionReplies {
     memory: WorkingMemory,
     takeTopology: () => SessionResponse['topology'],
     onFlushed: () => void,
+    onInternalError: (error: unknown) => void,
     forwardingPort: SessionResponse['forwardingPort'],
   ) {
     this.sink = sink;
@@ -98,6 +100,7 @@ export class SessionReplies {
     });
     this.takeTopology = takeTopology;
     this.onFlushed = onFlushed;
+    this.onInternalError = onInternalError;
     this.forwardingPort = forwardingPort;
   }
 
@@ -169,13 +172,21 @@ export class SessionReplies {
   }
 
   private flush(): void {
-    let topology = this.closed || this.blocked ? undefined : this.takeTopology();
-    while (!this.closed && !this.blocked && (this.replies.length + this.grants.length > 0 || topology !== undefined)) {
-      this.writeBatch(topology);
-      topology = undefined;
+    try {
+      let topology = this.closed || this.blocked ? undefined : this.takeTopology();
+      while (
+        !this.closed &&
+        !this.blocked &&
+        (this.replies.length + this.grants.length > 0 || topology !== undefined)
+      ) {
+        this.writeBatch(topology);
+        topology = undefined;
+      }
+      this.writePieces();
+      this.onFlushed();
+    } catch (error) {
+      this.onInternalError(error);
     }
-    this.writePieces();
-    this.onFlushed();
   }
 
   private writeBatch(topology: SessionResponse['topology']): void {

@@ -14,6 +14,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { releaseReply } from '../../../protocol/replies.js';
 import { type KvRequest, withPin } from '../../../protocol/requests.js';
 import { isStaged, mayHaveEffect } from '../../../protocol/programs.js';
@@ -95,6 +96,7 @@ export class SessionServer {
       service.memory,
       () => this.takeTopology(),
       () => this.onFlushed(),
+      this.fail,
       linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },
     );
     this.uploads = new Uploads({
@@ -105,7 +107,7 @@ export class SessionServer {
       onGrant: (id) => this.replies.addGrant(id),
       onComplete: ({ id, request, forwarded, timeLeftMs, release }) => {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
-        void this.serve({ ...work, startedAtMs: performance.now() });
+        detach(this.serve({ ...work, startedAtMs: performance.now() }), this.fail);
       },
       onRefused: (id, type, error) => this.refuseUncounted(id, type, error, performance.now()),
     });
@@ -163,8 +165,8 @@ export class SessionServer {
 
   /** A malformed batch closes the session, because the requests in it cannot be identified. */
   private onBatch(bytes: Buffer): void {
-    if (this.closed) return;
     try {
+      if (this.closed) return;
       const batch = decodeRequest(SessionRequest, bytes);
       if (batch.clusterId !== '') this.clusterId = batch.clusterId;
       this.deps.service.checkCluster(this.clusterId);
@@ -186,10 +188,11 @@ export class SessionServer {
     }
   }
 
-  private fail(error: unknown): void {
+  /** The boundary of the session. Its client resolves the writes in flight. */
+  private readonly fail = (error: unknown): void => {
     this.close();
     this.deps.call.emit('error', toGrpcStatus(this.deps.service.errors.failureOf(error, true)));
-  }
+  };
 
   private onRequest(envelope: WireKvRequest, waitedMs = 0): void {
     const { id, request: wire, timeoutMs: askedMs, forwarded, valueBytes } = envelope;
@@ -224,8 +227,8 @@ export class SessionServer {
 
   /** Limits concurrent scans with values, because each page may carry a copy of a large value. */
   private maybeServe(work: Work): void {
-    if (work.request.type !== 'scan' || !work.request.withValues) void this.serve(work);
-    else if (this.scans < LIMITS.maxScansPerSession) void this.serveScan(work);
+    if (work.request.type !== 'scan' || !work.request.withValues) detach(this.serve(work), this.fail);
+    else if (this.scans < LIMITS.maxScansPerSession) detach(this.serveScan(work), this.fail);
     else this.waitingScans.push(work);
   }
 
@@ -234,7 +237,7 @@ export class SessionServer {
     await this.serve(work);
     this.scans--;
     const next = this.waitingScans.shift();
-    if (next !== undefined && !this.closed) void this.serveScan(next);
+    if (next !== undefined && !this.closed) detach(this.serveScan(next), this.fail);
   }
 
   /** Never rejects; any failure becomes the reply. */
@@ -306,9 +309,13 @@ export class SessionServer {
     this.isTakeDue = true;
     eventLoopScheduler.work.nextIteration('client batches', () => {
       this.isTakeDue = false;
-      const bytes = this.mayStartRequests ? this.input.take() : undefined;
-      if (bytes !== undefined) this.onBatch(bytes);
-      this.onFlushed();
+      try {
+        const bytes = this.mayStartRequests ? this.input.take() : undefined;
+        if (bytes !== undefined) this.onBatch(bytes);
+        this.onFlushed();
+      } catch (error) {
+        this.fail(error);
+      }
     });
   }
 

@@ -9,6 +9,7 @@ import { unmapped } from '../../../base/address.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { Identity, AuthContext } from '../../../service/access.js';
 import { NearSession } from '../../../service/near/near-session.js';
 import { unexpectedFrame } from '../../link/frame.js';
@@ -52,7 +53,7 @@ export class ClientLinks {
       onInternalError: this.service.errors.onRequestError,
       onHandshake: ({ type, payload }) => {
         if (type !== 'client' && type !== 'pubsub' && type !== 'near') throw unexpectedFrame(type);
-        void this.admit(link, type, readClientHandshake(payload), { identity, from });
+        detach(this.admit(link, type, readClientHandshake(payload), { identity, from }), rethrow);
       },
     });
   }

@@ -109,7 +109,7 @@ class ResponderLink implements LinkProtocol {
   private leaving = 0;
   private readonly onSent = (): void => {
     this.leaving--;
-    this.maybeEnd();
+    if (this.stopping) this.link.guard(() => this.maybeEnd());
   };
 
   constructor(link: Link, service: RpcServer, requester: Requester, onClosed: (end: LinkEnd) => void) {
@@ -205,7 +205,7 @@ class ResponderLink implements LinkProtocol {
     this.intake.startAll();
     this.open++;
     const pooled = request.type === 'set' && request.as === undefined ? request.value : undefined;
-    const pending = new LinkRequest(id, timeLeftMs, pooled, (settled, outcome) => {
+    const pending = new LinkRequest(this.link, id, timeLeftMs, pooled, (settled, outcome) => {
       this.onOutcome(settled, outcome);
       release();
     });
@@ -231,7 +231,13 @@ class ResponderLink implements LinkProtocol {
     const known = framed.type === 'get' ? this.service.tryFastRead(authContext, framed, forwards) : undefined;
     if (known !== undefined) return this.answer(id, known);
     this.open++;
-    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, timeoutMs, pooled, this.onOutcome));
+    this.service.ask(
+      authContext,
+      framed,
+      timeoutMs,
+      forwards,
+      new LinkRequest(this.link, id, timeoutMs, pooled, this.onOutcome),
+    );
   }
 
   private readonly onOutcome = (pending: LinkRequest, outcome: KvAnswer | DcacheError): void => {
@@ -320,9 +326,17 @@ class LinkRequest extends PendingRequest {
   readonly requestedMs: number;
   readonly pooled: Uint8Array | undefined;
   private readonly onOutcome: (pending: LinkRequest, outcome: KvAnswer | DcacheError) => void;
+  private readonly link: Link;
 
-  constructor(id: number, requestedMs: number, pooled: Uint8Array | undefined, onOutcome: LinkRequest['onOutcome']) {
+  constructor(
+    link: Link,
+    id: number,
+    requestedMs: number,
+    pooled: Uint8Array | undefined,
+    onOutcome: LinkRequest['onOutcome'],
+  ) {
     super();
+    this.link = link;
     this.id = id;
     this.requestedMs = requestedMs;
     this.pooled = pooled;
@@ -335,5 +349,10 @@ class LinkRequest extends PendingRequest {
 
   protected refused(error: DcacheError): void {
     this.onOutcome(this, error);
+  }
+
+  /** The requester then resolves its writes, as after any broken link. */
+  onReplyLost(): void {
+    this.link.close();
   }
 }

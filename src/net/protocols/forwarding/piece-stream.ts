@@ -46,7 +46,7 @@ export class PieceStream {
   isSending = false;
   private readonly sendLater = deferredFlush(
     (task) => this.deps.scheduler.nextIteration(task),
-    () => this.sendPiece(),
+    () => this.deps.link.guard(() => this.sendPiece()),
   );
 
   constructor(deps: PieceStreamDeps) {
@@ -96,11 +96,12 @@ export class PieceStream {
       outgoing.drop(piece.id);
       deps.onLastPiece(piece.id);
     }
-    deps.link.send(encodePiece(memory, piece), () => {
+    const onSent = (): void => {
       buffers.release(memory);
       this.isSending = false;
       if (this.maySend) this.sendLater();
       else deps.onDrained?.();
-    });
+    };
+    deps.link.send(encodePiece(memory, piece), () => deps.link.guard(onSent));
   }
 }

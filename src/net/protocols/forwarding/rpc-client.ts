@@ -9,6 +9,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../protocol/codecs/answer-codec.js';
 import { pooledValue } from '../../../protocol/pinned-values.js';
+import { mayHaveEffect } from '../../../protocol/programs.js';
 import type { Caller } from '../../../protocol/replies.js';
 import { largeValueOf, requestBytes } from '../../../protocol/request-sizes.js';
 import { borrowsValue, type KvRequest } from '../../../protocol/requests.js';
@@ -247,10 +248,10 @@ export class RpcClient implements LinkProtocol {
     }
   }
 
-  /** For an error while a request was encoded, or the value of a read was copied. */
-  private failInternally({ caller }: Call, error: unknown): void {
+  /** For an error while a request was encoded, or its reply was delivered. */
+  private failInternally({ caller, request, mayHaveApplied }: Call, error: unknown): void {
     this.deps.onInternalError(error);
-    caller.onFailure(internalFailure(false));
+    caller.onFailure(internalFailure(mayHaveApplied && mayHaveEffect(request)));
   }
 
   private announce(call: Call, value: Uint8Array, timeoutMs: number): void {
@@ -280,7 +281,11 @@ export class RpcClient implements LinkProtocol {
       throw new LinkFault('malformed', `an unexpected last piece for the request ${id}`);
     }
     this.calls.finish(call);
-    call.caller.onReply(reply);
+    try {
+      call.caller.onReply(reply);
+    } catch (error) {
+      this.failInternally(call, error);
+    }
     this.downloads.drop(id);
   }
 
@@ -311,17 +316,22 @@ export class RpcClient implements LinkProtocol {
       throw new LinkFault('malformed', `a reply to the unknown request ${id}`);
     }
     this.calls.finish(call);
+    try {
+      return this.deliver(call, answer, ownPayload);
+    } catch (error) {
+      // The link has forgotten the call, so nothing else would end it (I201).
+      this.failInternally(call, error);
+      return true;
+    }
+  }
+
+  private deliver(call: Call, answer: Answer, ownPayload: Uint8Array | undefined): boolean {
     if (call.isAnnounced) this.endTransfer(call);
     if (answer.type === 'get' && answer.value !== null && answer.value.length > LIMITS.borrowedValueBytes) {
       const { buffers } = this;
       if (buffers !== undefined && call.request.type === 'get' && borrowsValue(call.request)) {
-        let bytes = answer.value;
-        try {
-          if (ownPayload === undefined || !this.link.tryTakeOver(ownPayload)) bytes = buffers.copy(bytes);
-        } catch (error) {
-          this.failInternally(call, error);
-          return false;
-        }
+        const isOwn = ownPayload !== undefined && this.link.tryTakeOver(ownPayload);
+        const bytes = isOwn ? answer.value : buffers.copy(answer.value);
         call.caller.onReply({ type: 'pinned', value: pooledValue(buffers, bytes), version: answer.version });
         return false;
       }

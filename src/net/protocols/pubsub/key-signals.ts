@@ -4,6 +4,7 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 import type { Probe } from '../../../service/peer-timeout.js';
 import type { TopologyUpdates } from '../../../service/topology.js';
@@ -73,7 +74,7 @@ export class KeySignals {
     const invalidate: Invalidate = async (names) => {
       const peer = this.links.to(from);
       const delivered = peer?.ask({ type: 'changed', names });
-      if (peer && delivered) void this.window.count(sizeOf(names), peer.unlessSilent(delivered));
+      if (peer && delivered) detach(this.window.count(sizeOf(names), peer.unlessSilent(delivered)), rethrow);
       // That node detects missed signals when its own link closes.
       const notified = Promise.resolve(delivered).then((answer) => answer ?? link.close());
       if (peer?.isExcluded !== true) await notified;

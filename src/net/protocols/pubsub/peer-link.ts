@@ -22,6 +22,7 @@ import {
   PUBSUB_LIMITS,
 } from './pubsub-requests.js';
 import { warnOfInternalError } from '../../link/client-warning.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
@@ -127,7 +128,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   }
 
   reportGap(): void {
-    if (!this.isGapReported) void this.ask(GAP);
+    if (!this.isGapReported) detach(this.ask(GAP), rethrow);
     this.isGapReported = true;
   }
 
@@ -139,14 +140,14 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   /** Stops waiting for the result of `ask` if the node is silent or excluded. It still gets the request. */
   unlessSilent(answer: Promise<Answer | undefined>): Promise<Answer | undefined> {
     if (this.isExcluded) {
-      void answer.then(() => this.unawaited--);
+      detach(answer, rethrow, () => this.unawaited--);
       if (++this.unawaited > MAX_UNAWAITED)
         this.link.fail(new LinkFault('silent', 'the excluded node is too far behind'));
     }
     if (this.isSilent) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.waiting.add(resolve);
-      void answer.then((found) => this.waiting.delete(resolve) && resolve(found));
+      detach(answer, rethrow, (found) => this.waiting.delete(resolve) && resolve(found));
       this.scheduleSilenceCheck();
     });
   }
@@ -173,11 +174,11 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   }
 
   reposition(positions: readonly Position[]): void {
-    void this.ask({ type: 'reposition', positions });
+    detach(this.ask({ type: 'reposition', positions }), rethrow);
   }
 
   leave(number: number): void {
-    void this.ask({ type: 'leave', number });
+    detach(this.ask({ type: 'leave', number }), rethrow);
   }
 
   close(): void {

@@ -16,6 +16,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import { nowMs } from '../../../platform/system/real-timers.js';
 import type { Connected } from '../../../service/reports/activity/connected-clients.js';
 import type { Link, LinkProtocol } from '../../link/link.js';
@@ -90,7 +91,9 @@ export class PubSub {
       // A node that has just started needs the counts before it runs scripts.
       this.syncCounts();
     });
-    this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
+    this.notifications = new Notifications(watch, (channel, data) =>
+      detach(this.publish(false, channel, data), rethrow),
+    );
     this.keys = new KeySignals(deps, this.links, this.window);
     this.waits = this.keys.waits;
     this.tracked = this.keys.tracked;
@@ -129,7 +132,7 @@ export class PubSub {
 
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
     for (const name of names) this.local.remove(subject, name, subscriber);
-    void this.announce(subject, names);
+    detach(this.announce(subject, names), rethrow);
   }
 
   /** Returns the number of subscriptions in the cluster that match the channel, without asking other nodes. */
@@ -158,7 +161,7 @@ export class PubSub {
   private syncCounts(): void {
     if (this.local.isEmpty) return;
     for (const link of this.others.flatMap((address) => this.links.to(address) ?? []))
-      if (!this.syncedLinks.has(link)) void this.sendAllCounts(link);
+      if (!this.syncedLinks.has(link)) detach(this.sendAllCounts(link), rethrow);
   }
 
   private async sendAllCounts(link: PeerLink): Promise<void> {
@@ -368,7 +371,10 @@ export class PubSub {
     this.linkCheck = setTimeout(() => {
       this.linkCheck = undefined;
       if (this.local.isEmpty) return;
-      void this.ensureInboundLinks(() => true);
+      detach(
+        this.ensureInboundLinks(() => true),
+        rethrow,
+      );
       this.syncCounts();
       this.checkLater();
     }, LINK_CHECK_MS).unref();

@@ -12,6 +12,7 @@ import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { workerFlags } from '../../../base/worker-flags.js';
+import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import type { ErasureCodec } from '../../../core/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../core/recovery/rebuild-plan.js';
 import { FOLD_TYPES, type FoldJob } from '../../../core/replication/fold-job.js';
@@ -102,13 +103,16 @@ export class CodecPool implements RebuildPool, FoldPool {
   }
 
   fold(jobs: readonly FoldJob[], onDone: (outcome: FoldOutcome) => void): void {
-    this.runTask('foldBatch', jobs).then((shards) => {
-      for (const [i, { runMs }] of shards.entries()) {
-        const { changes } = jobs[i]!;
-        for (const { type } of changes) this.observe('pool', runMs / changes.length, type);
-      }
-      onDone(shards.map(({ results }) => results));
-    }, onDone);
+    detach(
+      this.runTask('foldBatch', jobs).then((shards) => {
+        for (const [i, { runMs }] of shards.entries()) {
+          const { changes } = jobs[i]!;
+          for (const { type } of changes) this.observe('pool', runMs / changes.length, type);
+        }
+        onDone(shards.map(({ results }) => results));
+      }, onDone),
+      rethrow,
+    );
   }
 
   /** Returns the number of live worker threads. */
@@ -128,7 +132,7 @@ export class CodecPool implements RebuildPool, FoldPool {
     while (waiting.length > 0 && this.batchesInFlight < options.threads) {
       if (this.batchesInFlight > 0 && waiting.length < MAX_BATCH_JOBS) return;
       const batch = waiting.splice(0, MAX_BATCH_JOBS);
-      if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) void this.runInWorker(batch);
+      if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) detach(this.runInWorker(batch), rethrow);
       else for (const task of batch) this.runInline(task);
     }
   }

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { isStorableKey } from '../../../protocol/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
 import type { AttemptOutcome, Wait } from '../../../service/waiting/blocked-wait.js';
@@ -18,7 +19,6 @@ import {
   toCommand,
   WRONG_TYPE,
 } from '../../definition/command.js';
-import { failureReply } from '../../definition/error-replies.js';
 import { runHandler } from '../../exec/run-command.js';
 import { YIELDED } from '../../requests/command-reply.js';
 import type { Reply } from '../../resp/replies.js';
@@ -163,17 +163,19 @@ async function waitInQueue(
       return isNullReply(reply) ? 'nothing' : { result: reply };
     } catch (error) {
       const outcome = errorOutcome(client, error, kind !== undefined);
-      return outcome === 'unsure' ? { result: failureReply(error, kind !== undefined) } : outcome;
+      return outcome === 'unsure' ? { result: commandFailure(client, undefined, error, kind !== undefined) } : outcome;
     }
   };
   const onTimeout = (): void =>
-    clientWork.enqueue(WAKE_UP, () => void pubSub.waits.timeOut(wait, TIMED_OUT, Date.now(), check));
+    clientWork.enqueue(WAKE_UP, () =>
+      detach(pubSub.waits.timeOut(wait, TIMED_OUT, Date.now(), check), client.connection.onInternalError),
+    );
   const timer = waitMs > MAX_MS ? undefined : setTimeout(onTimeout, waitMs);
   const removeAclListener = service.access.listen(() => {
     try {
       for (const key of keys) client.authContext.check({ type: 'inspect', key });
     } catch (error) {
-      wait.stop(failureReply(error, false));
+      wait.stop(commandFailure(client, undefined, error));
     }
   });
   client.wait = wait;

@@ -5,6 +5,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import { finished } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../definition/command.js';
@@ -77,7 +78,7 @@ function callFunction(isReadOnly: boolean) {
     const current = client.node.functions.untilCurrent();
     if (current === undefined) return start();
     // It may fail before the barrier's turn.
-    current.catch(() => undefined);
+    detach(current, () => undefined);
     return client.requests.runAsBarrier((ask) => current.then(() => start(ask)));
   };
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { detach } from '../../../base/scheduling/detach.js';
 import { type Backups, DUMP_FILE } from '../../backup/backups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
@@ -52,7 +53,7 @@ async function save(client: RedisClient): Promise<Reply> {
 
 async function saveInBackground(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   if (args.length > 1 || (args.length === 1 && word(args, 0) !== 'schedule')) throw syntaxError();
-  void startSave(await prepareSave(client));
+  detach(startSave(await prepareSave(client)), client.connection.onInternalError);
   return { type: 'status', text: 'Background saving started' };
 }
 
