@@ -154,6 +154,7 @@ export const GATE = [
   'process/stalled-readers',
   'process/request-costs',
   'process/survival',
+  'process/sweep/sweep',
   'redis-clients/bulk-sets',
   'redis-clients/differential/differential',
   'redis-clients/write-order',
