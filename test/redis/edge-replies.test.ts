@@ -180,14 +180,11 @@ describe('a transaction', () => {
     for (const engine of [cache.engine, port.scripts.engine]) {
       engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 9, nowMs: () => ticks++ };
     }
-    const calls = [
-      ['while true do end', '0'],
-      ['while true do end', '1', 'k'],
-    ];
-    for (const call of calls)
-      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', ...call], 'EXEC')).toMatch(
-        /^-ERR .*nothing was changed$/,
-      );
+    const run = (...keys: string[]) =>
+      last('WATCH k', 'MULTI', increment, ['EVAL', 'while true do end', `${keys.length}`, ...keys], 'EXEC');
+    // A script without keys is first tried alone, so a pipeline would not help it.
+    expect(await run()).toMatch(/^-ERR .*nothing was changed$/);
+    expect(await run('k')).toMatch(/^-ERR .*nothing was changed. If it need not be atomic, .*transaction=False/);
     expect(await last('EXISTS k')).toBe(0);
   });
 
