@@ -4,7 +4,6 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import { detach, rethrow } from '../base/scheduling/detach.js';
 import { QuarantineDir } from '../platform/disk/quarantine-dir.js';
 import type { ValueFolder } from '../platform/disk/value-folder.js';
 
@@ -47,18 +46,15 @@ export class ImageRetention {
     const { values, logger } = this.deps;
     this.state = 'pending';
     this.timer = setInterval(() => this.check(), CHECK_MS).unref();
-    detach(
-      this.enqueue(async () => {
-        for (const folder of await this.folder.kept()) {
-          logger.warn(
-            { folder },
-            'value files that were set aside still use disk space; remove them when they are no longer needed',
-          );
-        }
-        await this.folder.hold(await values.files());
-      }),
-      rethrow,
-    );
+    this.enqueue(async () => {
+      for (const folder of await this.folder.kept()) {
+        logger.warn(
+          { folder },
+          'value files that were set aside still use disk space; remove them when they are no longer needed',
+        );
+      }
+      await this.folder.hold(await values.files());
+    });
   }
 
   /** @param reason Completes the sentence "files of values are set aside, because ...". */
@@ -68,7 +64,7 @@ export class ImageRetention {
     const { values, logger } = this.deps;
     this.state = 'kept';
     clearInterval(this.timer);
-    const kept = this.enqueue(async () => {
+    const kept = this.work.then(async () => {
       let folders = await this.folder.keep();
       if (folders.length === 0) {
         await this.folder.holdOrCopy(await values.files());
@@ -77,6 +73,7 @@ export class ImageRetention {
       for (const folder of folders)
         logger.warn({ folder }, `value files are set aside instead of deleted, because ${reason}`);
     });
+    this.enqueue(() => kept);
     const refuse = (error: unknown): never => {
       const remedy = `move them out of ${values.path} or free disk space, and restart the node`;
       throw new Error(`value files could not be set aside (${reasonOf(error)}): ${remedy}`, { cause: error });
@@ -105,20 +102,15 @@ export class ImageRetention {
   private release(): void {
     this.state = 'released';
     clearInterval(this.timer);
-    detach(
-      this.enqueue(() => this.folder.release()),
-      rethrow,
-    );
+    this.enqueue(() => this.folder.release());
   }
 
-  /** Logs a failure of the task, so callers may ignore the result. */
-  private enqueue(task: () => Promise<void>): Promise<void> {
+  /** A failure of the task is only logged. */
+  private enqueue(task: () => Promise<void>): void {
     const { values, logger } = this.deps;
-    const done = this.work.then(task);
-    this.work = done.catch((error: unknown) => {
+    this.work = this.work.then(task).catch((error: unknown) => {
       logger.warn({ ...errorFields(error), folder: this.folder.path }, 'value files cannot be set aside');
     });
     values.allowRemovalsAfter(this.work);
-    return done;
   }
 }
