@@ -197,7 +197,7 @@ export class OptimisticReads {
         (read, i) => (read.stamp = round === 'read' || isSame(read.stamp, stamps[i]) ? stamps[i] : undefined),
       );
     };
-    return Promise.all(nodes.map(askOne));
+    return nodes.length === 1 ? askOne(nodes[0]!) : Promise.all(nodes.map(askOne));
   }
 
   /** Works like `readLocally`, at the primary of the first key. */
