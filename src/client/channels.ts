@@ -2,6 +2,7 @@
  * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
  * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
+import { AsyncResource } from 'node:async_hooks';
 import { DcacheError } from '../base/errors.js';
 import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
 import type { PeerLink } from '../net/protocols/pubsub/peer-link.js';
@@ -22,33 +23,38 @@ export interface Listener {
   readonly subject: Subject;
   readonly name: Uint8Array;
   /** Receives a message. Its bytes are valid only during the call. */
-  onMessage(message: Message): void;
+  onMessage(message: Pick<Message, 'channel' | 'data'>): void;
   /** Called when a lost subscription is restored or refused, and before that if the outage outlasts the timeout. */
   onMissed(reason: DcacheError): void;
 }
 
-/** @param take Handles a message, and may throw a DcacheError for one that it cannot decode. */
+/**
+ * Returns a listener whose functions run in the current asynchronous context, and not in that of the shared link.
+ * @param take Handles a message, and may throw a DcacheError for one that it cannot decode.
+ */
 export function listenerOf(
   channel: Key | { readonly pattern: Key },
   onMissed: (reason: DcacheError) => void,
   take: (data: Uint8Array, channel: string) => void,
 ): Listener {
   const isPattern = typeof channel === 'object' && 'pattern' in channel;
+  const context = new AsyncResource('dcache');
+  const onMessage: Listener['onMessage'] = (message) => {
+    try {
+      take(Uint8Array.from(message.data), Buffer.from(message.channel).toString());
+    } catch (error) {
+      if (error instanceof DcacheError) return onMissed(error);
+      // The application's error must not affect other listeners.
+      queueMicrotask(() => {
+        throw error;
+      });
+    }
+  };
   return {
     subject: isPattern ? 'pattern' : 'channel',
     name: encodeKey(isPattern ? channel.pattern : channel),
-    onMessage: (message) => {
-      try {
-        take(Uint8Array.from(message.data), Buffer.from(message.channel).toString());
-      } catch (error) {
-        if (error instanceof DcacheError) return onMissed(error);
-        // The application's error must not affect other listeners.
-        queueMicrotask(() => {
-          throw error;
-        });
-      }
-    },
-    onMissed: (reason) => queueMicrotask(() => onMissed(reason)),
+    onMessage: (message) => context.runInAsyncScope(onMessage, undefined, message),
+    onMissed: (reason) => context.runInAsyncScope(() => queueMicrotask(() => onMissed(reason))),
   };
 }
 

@@ -10,17 +10,19 @@
  *
  * Nothing reads a call's arguments once it has settled, because `encodeKey` and `encodeOwned` copy the caller's bytes.
  */
+import { randomInt } from 'node:crypto';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type RequestOf, ALWAYS, NO_EXPIRY } from '../protocol/requests.js';
+import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.js';
 import { textGet } from '../service/text-reads.js';
 import { countPrefix, flushPrefix, submitEach } from './compound-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
+import { GetOrSet } from './computed/get-or-set.js';
 import { executeInPlace, type InPlaceRequest } from './default-ttl.js';
 import { type ClientEvents, type EventListener, Events } from './events.js';
-import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import { Keyspace } from './keyspace.js';
 import { CallDeadline, forEachKey } from './multi-key.js';
@@ -32,6 +34,7 @@ import {
   type CheckedClientOptions,
   checkTimeout,
   checkClientOptions,
+  type ComputeContext,
   conditionOf,
   type DcacheClientOptions,
   type DeleteOptions,
@@ -112,7 +115,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     // Without a codec, V cannot be inferred and defaults to string.
     const codec = options.codec ?? (stringCodec as unknown as Codec<V>);
     this.keyspace = new Keyspace(codec, checked);
-    this.computed = new GetOrSet(requester, this.keyspace, this.events);
+    this.computed = createGetOrSet(requester, this.keyspace, this.events);
     const maxBytes = nearCacheBytes(options.nearCache);
     const fromText = Object.is(codec, stringCodec) ? (text: string) => text as V : undefined;
     const { decode } = this.keyspace;
@@ -121,8 +124,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       this.computed.onPrefixFlush(EMPTY_BYTES);
       this.near?.cache.clear();
     };
-    requester.onRequest = (request) => {
-      this.computed.onRequest(request);
+    requester.onRequest = (request, isOwn) => {
+      if (!isOwn) this.computed.onRequest(request);
       return this.near?.cache.onRequest(request);
     };
   }
@@ -476,44 +479,54 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Returns the value of a key. If it does not exist, calls `produce`, and stores and returns the result. Concurrent
-   * callers on one client that miss the same key share one `produce` call, and each gets its own object. Among several
-   * clients, the first to store wins and all get its value. Rejects with whatever `produce` throws, in which case
-   * nothing is stored.
+   * Returns the value of a key. If it does not exist or cannot be decoded, calls `produce`, and stores and returns the
+   * result. Concurrent callers on one client that miss the same key share one `produce` call, and each gets its own
+   * object. Among several clients, the first to store wins and all get its value. Rejects with whatever `produce`
+   * throws, or with INVALID_ARGUMENT if its result cannot be encoded.
    *
    * If the cache is unavailable or refuses the value, callers still get the result of `produce`. The value is not
    * stored if the key has been written since `produce` began, because it may be based on stale data.
-   * @param options `timeoutMs` applies to each request. Without `computeTimeoutMs`, it also limits the wait for another
-   *   caller's `produce` on this client, which then fails with DEADLINE_EXCEEDED.
+   * @param options `timeoutMs` applies to each request. Without `computeTimeoutMs`, it also limits the wait for the
+   *   `produce` of another caller or process, which then fails with DEADLINE_EXCEEDED.
    */
-  getOrSet(key: Key, produce: () => V | Promise<V>, options?: GetOrSetOptions): Promise<V>;
-  getOrSet<T>(key: Key, produce: () => Typed<Json, T> | Promise<Typed<Json, T>>, options?: GetOrSetOptions): Promise<T>;
-  async getOrSet(key: Key, produce: () => V | Promise<V>, options: GetOrSetOptions = {}): Promise<V> {
+  getOrSet(key: Key, produce: (context: ComputeContext) => V | Promise<V>, options?: GetOrSetOptions): Promise<V>;
+  getOrSet<T>(
+    key: Key,
+    produce: (context: ComputeContext) => Typed<Json, T> | Promise<Typed<Json, T>>,
+    options?: GetOrSetOptions,
+  ): Promise<T>;
+  async getOrSet(
+    key: Key,
+    produce: (context: ComputeContext) => V | Promise<V>,
+    options: GetOrSetOptions = {},
+  ): Promise<V> {
     checkCallOptions('getOrSet', options);
-    const { staleMs = 0, computeOnce = this.options.computeOnce } = options;
+    const { staleMs = 0, computeOnce = this.options.computeOnce, timeoutMs } = options;
     const lifetime = withStaleTime(this.keyspace.lifetimeOf(options), staleMs);
     const computeTimeoutMs = checkTimeout(options.computeTimeoutMs ?? this.options.computeTimeoutMs);
-    const isImpatient = options.timeoutMs !== undefined && options.computeTimeoutMs === undefined;
     const bytes = this.keyspace.key(key);
-    // A computation or a refresh may outlive the call.
-    const call = { timeoutMs: options.timeoutMs, signal: options.signal };
-    const request = {
-      type: 'set',
-      key: bytes,
-      value: EMPTY_BYTES,
-      lifetime,
-      condition: ALWAYS,
-      returnOld: false,
-    } as const;
-    this.requester.check(request, options);
+    const set = { type: 'set', key: bytes, value: EMPTY_BYTES, lifetime, condition: ALWAYS, returnOld: false } as const;
+    const checkedMs = this.requester.check(set, options);
+    const maxWaitMs = timeoutMs !== undefined && options.computeTimeoutMs === undefined ? checkedMs : Infinity;
+    this.requester.expedite(bytes);
     // A near copy does not tell whether it is stale.
-    const nearReads = staleMs === 0 && !this.requester.connections.watch.isSilent ? this.near : undefined;
-    const near = nearReads && (await nearReads.read(this.keyspace.withPrefix(key), options, withVersion, true));
-    if (near !== undefined) return near.value;
-    const computation = { key: bytes, produce, lifetime, call, computeOnce, computeTimeoutMs, staleMs, isImpatient };
+    const nearRead = staleMs === 0 ? this.tryNearRead(key, options) : undefined;
+    if (nearRead !== undefined && !(nearRead instanceof Promise)) return nearRead.value;
+    const signal = options.signal ?? undefined;
     // Awaiting the promise takes fewer microtasks than returning it.
-    return await this.requester.traceCall({ operation: 'getOrSet', key: bytes }, call, () =>
-      this.computed.run(computation),
+    return await this.requester.traceCall({ operation: 'getOrSet', key: bytes }, undefined, () =>
+      this.computed.run({
+        key: bytes,
+        lifetime,
+        staleMs,
+        timeoutMs,
+        computeOnce,
+        computeTimeoutMs,
+        maxWaitMs,
+        produce,
+        signal,
+        nearRead,
+      }),
     );
   }
 
@@ -549,11 +562,14 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     );
   }
 
-  /** Stops accepting requests, waits for those in flight until their deadlines at most, and disconnects. Idempotent. */
+  /**
+   * Stops accepting calls, waits for those in progress until their deadlines at most, and disconnects. It waits for the
+   * computations of `getOrSet` for their `computeTimeoutMs`, and then aborts them. Idempotent.
+   */
   close(): Promise<void> {
     this.channels.close();
     this.near?.cache.close();
-    return this.requester.close();
+    return this.requester.close(this.computed.close());
   }
 
   /** Closes the client at the end of an `await using` block. */
@@ -566,6 +582,16 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
     const { value } = await this.requester.execute(textGet(this.keyspace.key(key)), options, compound);
     return value === null ? undefined : this.keyspace.decode(value);
+  }
+
+  private tryNearRead(key: Key, options: CallOptions): Versioned<V> | undefined | Promise<Versioned<V> | undefined> {
+    if (this.near === undefined || this.requester.isUnavailable) return undefined;
+    try {
+      const found = this.near.read(this.keyspace.withPrefix(key), options, withVersion, true);
+      return found instanceof Promise ? found.catch(missed) : found;
+    } catch {
+      return missed();
+    }
   }
 
   private changeInPlace<Request extends InPlaceRequest>(
@@ -601,6 +627,30 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       returnOld: options.getOld === true,
     };
   }
+}
+
+function createGetOrSet<V>(requester: Requester, { encode, decode }: Keyspace<V>, events: Events): GetOrSet<V> {
+  // With a short timeout, waiting for a claim would turn into polling.
+  const claimTimeoutMs = Math.max(requester.timeoutMs, LIMITS.defaultRequestTimeoutMs);
+  return new GetOrSet({
+    execute: (request, timeoutMs) => requester.executeOwn(request, timeoutMs),
+    executeUnordered: (request) => requester.executeUnordered(request, claimTimeoutMs),
+    encode,
+    decode,
+    onError: (error) => events.emit('error', error),
+    lastClaimId: randomInt(2 ** 48 - 1),
+    nowMs,
+    after: (delayMs, task, isAwaited) => {
+      const timer = setTimeout(task, delayMs);
+      if (!isAwaited) timer.unref();
+      return () => clearTimeout(timer);
+    },
+  });
+}
+
+/** Lets `getOrSet` continue with a normal read, which handles every cause of an error. */
+function missed(): undefined {
+  return undefined;
 }
 
 function identity<V>(value: V | undefined): V | undefined {

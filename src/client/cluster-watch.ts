@@ -5,11 +5,13 @@
  */
 import { SessionClient } from '../net/grpc/session/session-client.js';
 import type { Dialer } from '../net/security/dialer.js';
-import { clearTimeout, setTimeout } from '../platform/system/real-timers.js';
+import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.js';
 
 /** Time is counted in ticks, because it also passes while the event loop is blocked and replies wait to be read. */
 const TICK_MS = 100;
 const QUIET_TICKS = 5;
+/** After a tick that is this late, the process has not run, and what the survey has found is out of date. */
+const MAX_TICK_MS = 1_000;
 /** Later surveys last longer, so that a slow handshake completes. */
 const SURVEY_TICKS = [10, 10, 20, 40];
 const ANY_CLUSTER = { id: '', accepts: () => true };
@@ -20,15 +22,16 @@ export interface ClusterWatchDeps {
   readonly seeds: readonly string[];
   addresses(): readonly string[];
   clusterId(): string;
-  /** Called when `isSilent` becomes true. */
+  /** Called at each tick while no node answers. */
   onSilent(): void;
   onReplaced(clusterId: string): void;
 }
 
 export class ClusterWatch {
-  /** Whether no node has answered the last survey, and nothing since. Callers only read these two. */
-  isSilent = false;
+  /** Callers only read it. */
   isWatching = false;
+  /** Whether no node has answered the last survey, and nothing since. */
+  private isSilent = false;
   private readonly deps: ClusterWatchDeps;
   private timer: NodeJS.Timeout | undefined;
   private sessions: readonly SessionClient[] = [];
@@ -64,7 +67,16 @@ export class ClusterWatch {
   }
 
   private afterTicks(count: number, step: () => void): void {
-    this.timer = setTimeout(count > 1 ? () => this.afterTicks(count - 1, step) : step, TICK_MS).unref();
+    const setAtMs = nowMs();
+    this.timer = setTimeout(() => {
+      if (this.sessions.length > 0 && nowMs() - setAtMs > MAX_TICK_MS) {
+        this.isSilent = false;
+        return this.survey(0);
+      }
+      if (count > 1) this.afterTicks(count - 1, step);
+      else step();
+      if (this.isSilent) this.deps.onSilent();
+    }, TICK_MS).unref();
   }
 
   private survey(number: number): void {
@@ -93,11 +105,9 @@ export class ClusterWatch {
     if (isReplaced || (!isSilent && successor === undefined)) this.onHeard();
     if (isReplaced) this.deps.onReplaced(successor);
     if (!this.isWatching) return;
-    const begins = isSilent && !this.isSilent;
     this.isSilent = isSilent;
     this.successor = successor;
     this.survey(successor === undefined ? number + 1 : 0);
-    if (begins) this.deps.onSilent();
   }
 
   /** Returns the other cluster that answers at most of the seeds, unless a third answers too. One stray node is a minority. */

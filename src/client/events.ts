@@ -1,4 +1,5 @@
 /** Delivers a client's events to the application. */
+import { AsyncResource } from 'node:async_hooks';
 import { DcacheError } from '../base/errors.js';
 import { queueMicrotask } from '../platform/system/real-timers.js';
 import { kindOf } from './codec.js';
@@ -34,20 +35,23 @@ export interface ClientEvents {
 
 export type EventListener<Name extends keyof ClientEvents> = (event: ClientEvents[Name]) => void;
 
+/** Each listener has the asynchronous context in which it was added. */
+type Listeners<Name extends keyof ClientEvents> = Map<EventListener<Name>, AsyncResource>;
+
 export class Events {
-  private readonly listeners: { readonly [Name in keyof ClientEvents]: Set<EventListener<Name>> } = {
-    connect: new Set(),
-    disconnect: new Set(),
-    error: new Set(),
-    loss: new Set(),
-    clusterChange: new Set(),
+  private readonly listeners: { readonly [Name in keyof ClientEvents]: Listeners<Name> } = {
+    connect: new Map(),
+    disconnect: new Map(),
+    error: new Map(),
+    loss: new Map(),
+    clusterChange: new Map(),
   };
 
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): void {
     const listeners = this.listenersOf(name);
     if (typeof listener !== 'function')
       throw new DcacheError('INVALID_ARGUMENT', `the listener is ${kindOf(listener)}; it must be a function`);
-    listeners.add(listener);
+    if (!listeners.has(listener)) listeners.set(listener, new AsyncResource('dcache'));
   }
 
   off<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): void {
@@ -56,10 +60,11 @@ export class Events {
 
   /** Each listener runs in its own microtask, so it may use the client, and what it throws affects nothing else. */
   emit<Name extends keyof ClientEvents>(name: Name, event: ClientEvents[Name]): void {
-    for (const listener of this.listeners[name]) queueMicrotask(() => listener(event));
+    for (const [listener, context] of this.listeners[name])
+      context.runInAsyncScope(() => queueMicrotask(() => listener(event)));
   }
 
-  private listenersOf<Name extends keyof ClientEvents>(name: Name): Set<EventListener<Name>> {
+  private listenersOf<Name extends keyof ClientEvents>(name: Name): Listeners<Name> {
     if (Object.hasOwn(this.listeners, name)) return this.listeners[name];
     const names = Object.keys(this.listeners).join(', ');
     throw new DcacheError('INVALID_ARGUMENT', `there is no event "${name}"; the events are ${names}`);

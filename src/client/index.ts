@@ -9,6 +9,7 @@ export type { JsonValue } from './json-types.js';
 export { DcacheBatchError, type KeyFailure } from './multi-key.js';
 export type {
   CallOptions,
+  ComputeContext,
   DcacheClientOptions,
   DeleteOptions,
   ExpireOptions,

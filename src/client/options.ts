@@ -71,17 +71,26 @@ export interface CallOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Fails the request instead of waiting for its timeout, once no node has responded for about two seconds. The client
-   * keeps probing the cluster. `getOrSet` never waits for such a cluster.
+   * Fails the request instead of waiting for its timeout, once no node has responded for about two seconds, or all
+   * requests have failed for that long. The client keeps probing the cluster. `getOrSet` never waits for such a cluster.
    */
   readonly failFast?: boolean | undefined;
+}
+
+/** The argument of the function that `getOrSet` calls. */
+export interface ComputeContext {
+  /**
+   * Fires when nobody needs the result any more: all callers have aborted, another computation has finished first, or
+   * the client has been closed. Use it instead of a caller's own signal.
+   */
+  readonly signal: AbortSignal;
 }
 
 export interface GetOrSetOptions extends Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'> {
   /** Lets one process compute a missing value, while the others that have this option wait for it. */
   readonly computeOnce?: boolean | undefined;
   /**
-   * How long callers wait for another's computation before one of them computes too, in ms: 1 to 600,000. Defaults to
+   * How long a computation may run before a waiting caller computes too, and how long `close` waits for it, in ms: 1 to 600,000. Defaults to
    * 5,000, or the client's `timeoutMs` if that is longer.
    */
   readonly computeTimeoutMs?: number | undefined;

@@ -8,6 +8,7 @@ import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode, UnsafeAddress } from '../base/errors.js';
 import { IndexedSet, type IndexedSetItem } from '../base/indexed-set.js';
+import { LIMITS } from '../base/limits.js';
 import { isBulkPart } from '../protocol/bulk-sets.js';
 import { checkRequest } from '../protocol/check-request.js';
 import { isRecordRequest } from '../protocol/completions.js';
@@ -21,6 +22,7 @@ import { nowMs, queueMicrotask, realScheduler } from '../platform/system/real-ti
 import type { Ask } from '../service/ask.js';
 import { isRenewal, Renewals } from '../service/renewals.js';
 import { Attempts } from './attempts.js';
+import { Availability } from './availability.js';
 import { Connections } from './connections.js';
 import type { Events } from './events.js';
 import type { NodeClient } from './node-client.js';
@@ -39,19 +41,22 @@ const SHORTAGE_GRACE_MS = 1_000;
 const SHORTAGE_END_MS = 5_000;
 
 const NO_REPLY: readonly ErrorCode[] = ['UNREACHABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN'];
+const NOT_SERVED: readonly ErrorCode[] = [...NO_REPLY, 'NO_LEADER', 'NOT_ENOUGH_NODES', 'WRONG_NODE', 'SHUTTING_DOWN'];
 
 /** A request in progress. */
 interface Work extends Submission {
   /** The start time according to nowMs(). */
   readonly startedAtMs: number;
   readonly isBatch: boolean;
+  /** See `Availability.epoch`. */
+  readonly epoch: number;
   /** The cluster for which it was made. */
   readonly pin: ClusterPin;
   /** The first attempt nearly always succeeds, so this is created lazily. */
   retries: Retries | undefined;
 }
 
-/** A call that does not wait for a silent cluster. Its request continues, and so keeps its order. */
+/** A call that does not wait for an unavailable cache. Its request continues, and so keeps its order. */
 interface ImpatientCall extends IndexedSetItem {
   readonly request: KvRequest;
   readonly reject: (error: DcacheError) => void;
@@ -67,11 +72,17 @@ interface Retries {
 export class Requester {
   readonly connections: Connections;
   private readonly options: CheckedClientOptions;
-  /** Called before each request is sent. The function that it returns is called when the request completes. */
-  onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
+  /**
+   * Called before each request is sent. The function that it returns is called when the request completes.
+   * @param isOwn Whether it comes from `executeOwn`.
+   */
+  onRequest: (request: KvRequest, isOwn: boolean) => (() => void) | undefined = () => undefined;
   /** Called when the client has adopted another cluster. */
   onReplaced: () => void = () => undefined;
   private readonly impatient = new IndexedSet<ImpatientCall>();
+  private readonly availability = new Availability();
+  /** Ends the probes of an unavailable cache. */
+  private readonly probes = new AbortController();
   private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
   private readonly renewals = new Renewals();
@@ -85,8 +96,11 @@ export class Requester {
   constructor(options: CheckedClientOptions, events: Events) {
     this.options = options;
     this.connections = new Connections(options.endpoints, options.dialer, events, {
-      onSilent: () => this.impatient.all.forEach(({ request, reject }) => reject(silenceError(mayChange(request)))),
+      onSilent: () => {
+        if (this.availability.onSilence(nowMs())) this.onOutage();
+      },
       onReplaced: () => {
+        this.availability.reset();
         this.attempts.onReplaced();
         this.onReplaced();
       },
@@ -124,10 +138,11 @@ export class Requester {
 
   /**
    * Validates a request locally, and throws if it cannot succeed on any cluster.
+   * @param isBegun Whether it belongs to a call in progress, which a closing client lets finish.
    * @returns The request's timeout in ms.
    */
-  check(request: KvRequest, call: CallOptions, compound?: CompoundCall): number {
-    if (compound === undefined) this.checkOpen();
+  check(request: KvRequest, call: CallOptions, isBegun = false): number {
+    if (!isBegun) this.checkOpen();
     checkRequest(request);
     return call.timeoutMs === undefined ? this.options.timeoutMs : checkTimeout(call.timeoutMs);
   }
@@ -150,6 +165,11 @@ export class Requester {
       : this.submit(request, call, compound);
   }
 
+  /** Executes a request of `getOrSet`. It has no trace, fails fast, and is accepted while `close` waits for that call. */
+  executeOwn<Request extends KvRequest>(request: Request, timeoutMs: number | undefined): Promise<ReplyTo<Request>> {
+    return this.submit(request, { timeoutMs, failFast: true }, undefined, true);
+  }
+
   /** Runs a call of several requests as one trace. `work` gives the options that it receives to each request. */
   traceCall<Options extends CallOptions | undefined, Result>(
     call: TracedCall,
@@ -166,14 +186,15 @@ export class Requester {
     request: Request,
     call: CallOptions,
     compound?: CompoundCall,
+    isOwn = false,
   ): Promise<ReplyTo<Request>> {
     return new Promise((resolve, reject) => {
-      const timeoutMs = this.check(request, call, compound);
+      const timeoutMs = this.check(request, call, isOwn || compound !== undefined);
       const signal = call.signal ?? undefined;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
-      const impatient = this.failsFast(call) ? { index: -1, request, reject } : undefined;
+      const impatient = this.failsFast(call, request) ? { index: -1, request, reject } : undefined;
       if (impatient !== undefined) this.impatient.add(impatient);
-      const onComplete = this.onRequest(request);
+      const onComplete = this.onRequest(request, isOwn);
       const onSettled = (outcome: CallOutcome): void => {
         if (impatient !== undefined) this.impatient.delete(impatient);
         onComplete?.();
@@ -187,20 +208,21 @@ export class Requester {
     });
   }
 
-  /** Returns whether a call does not wait for a silent cluster, and throws if the cluster is silent now. */
-  failsFast({ failFast = this.options.failFast }: CallOptions = {}): boolean {
-    if (failFast && this.connections.watch.isSilent) throw silenceError(false);
-    return failFast;
+  get isUnavailable(): boolean {
+    return this.availability.hasVerdict && this.availability.isUnavailable(nowMs());
   }
 
-  /**
-   * Executes a read outside the order of calls, because its reply may be held and must not delay a write of its key. It
-   * does not wait for a silent cluster.
-   */
+  /** Returns whether a call does not wait for an unavailable cache, and throws if the cache is unavailable now. */
+  failsFast({ failFast = this.options.failFast }: CallOptions = {}, request?: KvRequest): boolean {
+    if (!failFast || !this.isUnavailable) return failFast;
+    if (this.availability.tryProbe(nowMs())) this.probe(request);
+    throw outageError(false);
+  }
+
+  /** Works like `executeOwn`, but outside the order of calls. */
   executeUnordered(request: GetRequest, timeoutMs: number): Promise<ReplyTo<GetRequest>> {
     return new Promise((resolve, reject) => {
-      this.checkOpen();
-      this.failsFast({ failFast: true });
+      this.failsFast({ failFast: true }, request);
       const impatient = { index: -1, request, reject };
       this.impatient.add(impatient);
       const onSettled = (outcome: CallOutcome): void => {
@@ -245,13 +267,18 @@ export class Requester {
     return this.order.busyNames();
   }
 
-  /** Stops accepting requests, lets those in flight complete, and then closes the connections. Idempotent. */
-  close(): Promise<void> {
-    this.closing ??= this.drain();
+  /**
+   * Stops accepting calls, lets those in progress complete, and then closes the connections. Idempotent.
+   * @param ownRequests Resolves once nothing calls `executeOwn` and `executeUnordered` any more.
+   */
+  close(ownRequests?: Promise<void>): Promise<void> {
+    this.closing ??= this.drain(ownRequests);
     return this.closing;
   }
 
-  private async drain(): Promise<void> {
+  private async drain(ownRequests: Promise<void> | undefined): Promise<void> {
+    await ownRequests;
+    this.probes.abort();
     if (this.inProgress > 0) await new Promise<void>((resolve) => (this.onIdle = resolve));
     await this.attempts.releaseAll();
     this.connections.close();
@@ -264,8 +291,9 @@ export class Requester {
   private start({ request, timeoutMs, signal, onSettled }: Submission, isBatch = false): void {
     this.inProgress++;
     const { pin } = this.connections;
+    const { epoch } = this.availability;
     this.send(
-      { request, timeoutMs, signal, onSettled, isBatch, pin, startedAtMs: nowMs(), retries: undefined },
+      { request, timeoutMs, signal, onSettled, isBatch, epoch, pin, startedAtMs: nowMs(), retries: undefined },
       timeoutMs,
     );
   }
@@ -322,6 +350,7 @@ export class Requester {
   private onReply(work: Work, reply: KvReply): void {
     const { request } = work;
     if (this.connections.watch.isWatching) this.connections.watch.onHeard();
+    this.availability.reset();
     this.shortage ??= { firstMs: -Infinity, lastMs: -Infinity };
     if (request.type !== 'flush' || reply.type !== 'flush' || reply.nextTag === undefined)
       return this.settle(work, reply);
@@ -337,7 +366,7 @@ export class Requester {
   private onFailure(work: Work, node: NodeClient, error: DcacheError): void {
     const { request, signal } = work;
     if (NO_REPLY.includes(error.code)) this.connections.watch.suspect();
-    if (!this.mayRetry(error, request)) return this.settle(work, error);
+    if (!this.mayRetry(error, request)) return this.fail(work, error);
     const retries = (work.retries ??= {
       backoff: new Backoff(BACKOFF),
       round: new Round(),
@@ -353,11 +382,35 @@ export class Requester {
     else if (!overloaded) this.connections.failOver(node, error);
     if (work.isBatch && !retries.mayHaveApplied) return this.settle(work, error);
     const endsRound = overloaded || round.triedCount >= this.connections.count;
-    if (endsRound && (this.isFinal(round) || backoff.delayMs >= leftMs(work)))
-      return this.settle(work, round.verdict());
+    if (endsRound && (this.isFinal(round) || backoff.delayMs >= leftMs(work))) return this.fail(work, round.verdict());
+    this.noteFailure(work, error, false);
     if (endsRound) retries.round = new Round();
     if (endsRound) void pause(backoff.next(), signal).then(() => this.send(work));
     else queueMicrotask(() => this.send(work));
+  }
+
+  private fail(work: Work, error: DcacheError): void {
+    this.noteFailure(work, error, true);
+    this.settle(work, error);
+  }
+
+  private noteFailure(work: Work, { code }: DcacheError, isFinal: boolean): void {
+    if (work.signal?.aborted === true) return;
+    // A node that refuses the request itself has answered it.
+    if (!NOT_SERVED.includes(code)) this.availability.reset();
+    else if (this.availability.onFailure(work, isFinal, nowMs())) this.onOutage();
+  }
+
+  private onOutage(): void {
+    for (const { request, reject } of [...this.impatient.all]) reject(outageError(mayChange(request)));
+  }
+
+  /** Sends a read whose only purpose is that its answer ends the outage. */
+  private probe(refused: KvRequest | undefined): void {
+    const { signal } = this.probes;
+    if (signal.aborted) return;
+    const request: KvRequest = refused && 'key' in refused ? { type: 'inspect', key: refused.key } : { type: 'count' };
+    this.start({ request, timeoutMs: LIMITS.defaultRequestTimeoutMs, signal, onSettled: () => undefined });
   }
 
   private isFinal(round: Round): boolean {
@@ -374,9 +427,9 @@ export class Requester {
   }
 }
 
-function silenceError(mayHaveApplied: boolean): DcacheError {
-  if (!mayHaveApplied) return new DcacheError('UNREACHABLE', 'no node of the cluster responds');
-  return new DcacheError('OUTCOME_UNKNOWN', 'no node of the cluster responds; the write may or may not be applied');
+function outageError(mayHaveApplied: boolean): DcacheError {
+  if (!mayHaveApplied) return new DcacheError('UNREACHABLE', 'the cluster answers no requests');
+  return new DcacheError('OUTCOME_UNKNOWN', 'the cluster answers no requests; the write may or may not be applied');
 }
 
 /** Returns whether the request names a write, version or miss, which would mean something else in another cluster. */

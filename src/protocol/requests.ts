@@ -272,7 +272,12 @@ export type ReadRequest =
       /** Makes that `miss` the key's absence, for WATCH (I180). It needs `notesMiss`. */
       readonly watchesMiss?: true;
       /** See service/claims.ts. The store ignores it, and only sessions carry it. It needs `notesMiss`. */
-      readonly claim?: { readonly durationMs: number; readonly version: number };
+      readonly claim?: {
+        readonly durationMs: number;
+        readonly version: number;
+        readonly id?: number | undefined;
+        readonly isShared?: boolean | undefined;
+      };
       /** Keeps the read from counting as a use. Only an overlay sets it, on the node that has the key. */
       readonly isNoTouch?: true;
     }

@@ -257,9 +257,9 @@ describe('an AbortSignal', () => {
     let produce: (value: string) => void = () => undefined;
     const made = new Promise<string>((resolve) => (produce = resolve));
     const controller = new AbortController();
-    const given = client.getOrSet('key', () => made, { signal: controller.signal });
+    const abortAndProduce = (): Promise<string> => client.get('key').then(() => (controller.abort(), made));
+    const given = client.getOrSet('key', abortAndProduce, { signal: controller.signal });
     const waiting = client.getOrSet('key', () => 'another');
-    controller.abort();
     await expect(given).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     produce('made');
     expect(await waiting).toBe('made');

@@ -71,8 +71,7 @@ test('a computation that outlives an aborted getOrSet uses the key and the optio
   let finish: (value: Buffer) => void = () => undefined;
   const produced = new Promise<Buffer>((resolve) => (finish = resolve));
 
-  const call = client.getOrSet(key, () => produced, options);
-  controller.abort();
+  const call = client.getOrSet(key, () => (controller.abort(), produced), options);
   await expect(call).rejects.toMatchObject({ outcome: 'unknown' });
   key.write('other');
   options.timeoutMs = -1;

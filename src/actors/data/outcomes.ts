@@ -47,7 +47,7 @@ export class Outcomes implements OutcomeObserver {
   }
 
   onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
-    if (this.deps.claims.all.size > 0) this.deps.claims.onAnswered(request);
+    if (this.deps.claims.all.size > 0) this.deps.claims.onAnswered(request, answer);
     if (request.type === 'transaction' && request.isBulk === true)
       return this.onBulkSet(request, 'OK', askedAtMs, from);
     const ms = this.deps.counts.onAnswered(request.type, 'OK', askedAtMs);

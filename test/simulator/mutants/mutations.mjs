@@ -3,6 +3,7 @@
  * replaced by `put`. Each bug breaks a rule that a guarantee of dcache depends on, so the simulator must detect it.
  */
 
+import { GET_OR_SET_MUTATIONS } from './get-or-set-mutations.mjs';
 import { VOID_WRITE_MUTATIONS } from './void-write-mutations.mjs';
 
 /**
@@ -28,6 +29,7 @@ const lateWrites = (early) => ({
 
 /** @type {readonly Mutation[]} */
 export const MUTATIONS = [
+  ...GET_OR_SET_MUTATIONS,
   ...VOID_WRITE_MUTATIONS,
   {
     name: 'reads-pass-a-flush',

@@ -14,6 +14,7 @@ import { EXPIRING_KEYS } from './expiring-keys.workload.js';
 import { FLUSHES } from './flushes.workload.js';
 import { FULL_CACHE } from './full-cache.workload.js';
 import { FULL_QUEUE } from './full-queue.workload.js';
+import { GET_OR_SET } from './get-or-set.workload.js';
 import { HASHES } from './hashes.workload.js';
 import { HISTORY } from './history.workload.js';
 import { HOT_KEYS } from './hot-keys.workload.js';
@@ -55,6 +56,7 @@ export const WORKLOADS: readonly Workload[] = [
   FLUSHES,
   FULL_CACHE,
   FULL_QUEUE,
+  GET_OR_SET,
   HASHES,
   HISTORY,
   HOT_KEYS,

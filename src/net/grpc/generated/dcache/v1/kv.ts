@@ -93,15 +93,21 @@ export interface GetRequest {
   watchesMiss?: boolean | undefined;
 }
 
-/** A claim is advisory. It ends with a set or delete of its key, when its time is up, or with a failover. */
+/** A claim is advisory. It ends with a write of its key, when its time is up, or with a failover. */
 export interface Claim {
-  /** How long it lasts, up to 600,000. With 0, the key's claim ends. */
+  /** How long it lasts, up to 600,000. With 0, the key's claim ends if it has the same id. */
   durationMs: number;
   /**
    * It is made only if the key has this version. With 0 the key must be missing, and if another client has the claim,
    * the reply waits for its end, for up to half of the request's timeout.
    */
   version: number;
+  /** A random number below 2^53 that identifies the claim, so that only its owner can end it or get it again. */
+  id?:
+    | number
+    | undefined;
+  /** With duration_ms 0, says that the value was refused. For another period, everyone who asks then gets the claim. */
+  isShared?: boolean | undefined;
 }
 
 /** An inclusive byte range. Negative offsets count from the end of the value: -1 is its last byte. */
@@ -879,7 +885,7 @@ export const GetRequest: MessageFns<GetRequest> = {
 };
 
 function createBaseClaim(): Claim {
-  return { durationMs: 0, version: 0 };
+  return { durationMs: 0, version: 0, id: undefined, isShared: undefined };
 }
 
 export const Claim: MessageFns<Claim> = {
@@ -889,6 +895,12 @@ export const Claim: MessageFns<Claim> = {
     }
     if (message.version !== 0) {
       writer.uint32(16).uint64(message.version);
+    }
+    if (message.id !== undefined) {
+      writer.uint32(24).uint64(message.id);
+    }
+    if (message.isShared !== undefined) {
+      writer.uint32(32).bool(message.isShared);
     }
     return writer;
   },
@@ -920,6 +932,22 @@ export const Claim: MessageFns<Claim> = {
             }
 
             message.version = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.id = toRequestId(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isShared = reader.bool();
             continue;
           }
         }

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
-import { DcacheClient } from '../../src/client/client.js';
-import { LIMITS } from '../../src/base/limits.js';
-import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
-import { MAX_WAIT_MS } from '../support/until.js';
-import { waitFor } from '../support/wait-for.js';
+import { bufferCodec, jsonCodec } from '../../../src/client/codec.js';
+import { DcacheClient } from '../../../src/client/client.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { FakeNode, mapAnswers, type Answer } from '../../support/fake-node.js';
+import { waitFor } from '../../support/wait-for.js';
+import { startStoreNode } from '../store-node.js';
 
 const cleanups: (() => Promise<void>)[] = [];
 let values: Map<string, Uint8Array>;
@@ -57,41 +57,38 @@ function held<V>(value: V): {
 }
 
 describe('a computation that never completes', () => {
-  test('is abandoned by callers with a timeout, and the next caller computes again', async () => {
-    const client = clientOf();
-    const lost = held('never');
-    client.getOrSet('price', lost.produce).catch(() => undefined);
-    await waitFor('the computation has started', () => lost.started() === 1);
-    const late = client.getOrSet('price', () => '5', { timeoutMs: 50 });
+  test('fails callers with a timeout, and is replaced once it is overdue', async () => {
+    const client = clientOf({ computeTimeoutMs: 40 });
+    await client.ping();
+    client.getOrSet('price', held('never').produce).catch(() => undefined);
+    const late = client.getOrSet('price', () => '5', { timeoutMs: 1_000 });
     await expect(late).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
-    expect(await client.getOrSet('price', () => '6')).toBe('6');
+    expect(await client.getOrSet('price', () => '6', { timeoutMs: 1_000 })).toBe('6');
     expect(await client.get('price')).toBe('6');
   });
 
   test('does not block other callers, which compute the value themselves after a while', async () => {
-    const client = clientOf({ timeoutMs: 100 });
+    const client = clientOf({ computeTimeoutMs: 100 });
     const lost = held('never');
     client.getOrSet('price', lost.produce).catch(() => undefined);
     expect(await client.getOrSet('price', () => '5')).toBe('5');
   });
 
   test('may be one that asks for its own key', async () => {
-    const client = clientOf({ timeoutMs: 100 });
+    const client = clientOf({ computeTimeoutMs: 100 });
     expect(await client.getOrSet('page', () => client.getOrSet('page', () => 'x'))).toBe('x');
   });
 });
 
 test('a slow computation is still awaited by its caller, and gives its value to the others that wait', async () => {
-  const client = clientOf({ timeoutMs: 100 });
-  // Connecting must not count against the short timeout.
-  await client.count({ timeoutMs: MAX_WAIT_MS });
+  const client = clientOf({ computeTimeoutMs: 100 });
   const [slow, other] = [held('report'), held('never')];
   const first = client.getOrSet('slow', slow.produce);
   const second = client.getOrSet('slow', other.produce);
   await waitFor('the second caller computes the value itself', () => other.started() === 1);
   slow.finish();
   expect(await Promise.all([first, second])).toEqual(['report', 'report']);
-  expect(await client.get('slow', { timeoutMs: MAX_WAIT_MS })).toBe('report');
+  expect(await client.get('slow')).toBe('report');
 });
 
 describe('callers of one computation', () => {
@@ -144,6 +141,47 @@ describe('a key that is written to while its value is computed', () => {
     old.finish();
     expect(await first).toBe('new');
   });
+});
+
+test.each([0, 1_000])('a value that cannot be decoded is computed again, with nearCache %i', async (nearCache) => {
+  const store = await startStoreNode();
+  await store.connect().set('user', 'no JSON');
+  const client = new DcacheClient({ endpoints: [store.node.address], codec: jsonCodec, nearCache });
+  cleanups.push(() => client.close());
+  expect([await client.getOrSet('user', () => 7), await client.get('user')]).toEqual([7, 7]);
+});
+
+test('a value that is too large for a transaction hits with staleMs', async () => {
+  const client = (await startStoreNode()).connect();
+  const options = { ttlMs: 60_000, staleMs: 60_000 };
+  await client.getOrSet('page', () => 'x'.repeat(LIMITS.maxTransactionBytes + 1), options);
+  expect(await client.getOrSet('page', () => 'again', options)).toHaveLength(LIMITS.maxTransactionBytes + 1);
+});
+
+test('a result that cannot be encoded is rejected, whether or not it would be stored', async () => {
+  const client = clientOf({ codec: jsonCodec });
+  const nothing = undefined as unknown as null;
+  const calls = [
+    () => client.getOrSet('a', () => nothing),
+    () => client.getOrSet('b', () => client.delete('b').then(() => nothing)),
+    () => node.kill().then(() => client.getOrSet('c', () => nothing)),
+  ];
+  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+});
+
+test('close() refuses new calls, stores what finishes in time, and aborts the rest', async () => {
+  const client = clientOf();
+  const work = held('made');
+  let signal: AbortSignal | undefined;
+  const hang = (context: { signal: AbortSignal }): Promise<string> => new Promise(() => (signal = context.signal));
+  const calls = [client.getOrSet('quick', work.produce), client.getOrSet('hung', hang, { computeTimeoutMs: 1 })];
+  const closed = client.close();
+  await expect(calls[1]).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+  await expect(client.getOrSet('late', () => 'x')).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+  work.finish();
+  await closed;
+  const stored = node.received.flatMap((request) => (request.type === 'set' ? String(Buffer.from(request.key)) : []));
+  expect([await calls[0], stored, signal?.aborted]).toEqual(['made', ['quick'], true]);
 });
 
 describe('when the cache cannot be used', () => {

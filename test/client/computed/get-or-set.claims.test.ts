@@ -1,12 +1,12 @@
 /** Tests `computeOnce` and `staleMs` of getOrSet, with several clients of one node. */
 import { expect, test, vi } from 'vitest';
-import type { DcacheError } from '../../src/base/errors.js';
-import type { DcacheClient } from '../../src/client/client.js';
-import { NotedMisses } from '../../src/core/store/noted-misses.js';
-import type { ReadReply } from '../../src/protocol/replies.js';
-import { isWrite } from '../../src/protocol/requests.js';
-import { waitFor } from '../support/wait-for.js';
-import { startStoreNode, type StoreNode } from './store-node.js';
+import type { DcacheError } from '../../../src/base/errors.js';
+import type { DcacheClient } from '../../../src/client/client.js';
+import { NotedMisses } from '../../../src/core/store/noted-misses.js';
+import type { ReadReply } from '../../../src/protocol/replies.js';
+import { isWrite } from '../../../src/protocol/requests.js';
+import { waitFor } from '../../support/wait-for.js';
+import { startStoreNode, type StoreNode } from '../store-node.js';
 
 const HOUR_MS = 3_600_000;
 /** Only a test that shortens the claim may see it run out. */
@@ -120,14 +120,15 @@ test('a stale value is served while its refresh fails', async () => {
   await expect
     .poll(async () => [await clients[1]!.getOrSet('k', work.produce, STALE), work.ends.length])
     .toEqual(['stale', 2]);
+  work.ends[1]!.resolve('fresh');
 });
 
 test('a deleted value is neither served nor refreshed', async () => {
   const { store, work, clients } = await staleKey();
   await clients[1]!.delete('k');
   work.ends[0]!.resolve('invalidated');
-  await waitFor('the refresh has ended', () => store.node.received.filter(({ type }) => type === 'set').length > 1);
-  expect(await clients[2]!.getOrSet('k', () => 'new', STALE)).toBe('new');
+  await Promise.all(clients.map((client) => client.close()));
+  expect(await store.connect().getOrSet('k', () => 'new', STALE)).toBe('new');
 });
 
 test.each([
