@@ -26,6 +26,8 @@ export const FEATURE_VERSIONS = {
   exclusiveImports: 17,
   /** The snapshot of a locked hash says how many of its fields have expired. */
   expiredFieldCounts: 17,
+  /** A cluster that is founded at this version begins its versions at a number of its own. */
+  versionOrigins: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

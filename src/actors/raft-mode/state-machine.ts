@@ -21,6 +21,7 @@ import {
 } from '../../core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
 import { decodeMemberCommand } from '../../core/cluster/membership/member-codec.js';
+import { versionOriginOf } from '../../core/cluster/version-origin.js';
 import type { Entry } from '../../core/raft/types.js';
 import { pauseAt } from '../../core/store/log/expiry-pause.js';
 import { LastDeletes } from '../../core/store/log/last-deletes.js';
@@ -165,7 +166,8 @@ export class StateMachine {
         return verdicts?.on('entry')[0] === undefined ? this.decideWrites(entry, verdicts) : { replies: VOID_ENTRY };
       case ENTRY_KIND.members: {
         const command = decodeMemberCommand(entry.data);
-        if (command.type === 'found') this.store.onFounded(command.clusterId);
+        if (command.type === 'found')
+          this.store.onFounded(command.clusterId, versionOriginOf(command.clusterId, command.version));
         return { replies: [] };
       }
       case ENTRY_KIND.dictionaries:

@@ -131,9 +131,9 @@ export class WritePath {
   }
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
-  onTerm(term: number): void {
-    if (term === this.noted.generation) return;
-    this.noted = new NotedMisses(term);
+  onTerm(term: number, versionOrigin = 0): void {
+    if (term === this.noted.generation && versionOrigin === this.noted.origin) return;
+    this.noted = new NotedMisses(term, versionOrigin);
     this.watched.clear();
   }
 

@@ -64,7 +64,7 @@ export interface PrimaryPartition
   logTime(): void;
   readonly versions: Pick<
     Primary['versions'],
-    'nextVersion' | 'skipVersions' | 'uncommittedIndexOf' | 'lastChangeOf' | 'isInOpenEntry'
+    'nextVersion' | 'versionAt' | 'skipVersions' | 'uncommittedIndexOf' | 'lastChangeOf' | 'isInOpenEntry'
   >;
   /** The newest notes, which only `setNote` changes. */
   readonly notes: Notes;

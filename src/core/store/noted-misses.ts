@@ -36,17 +36,22 @@ const NO_VERSION = { type: 'version', version: Number.MAX_SAFE_INTEGER } as cons
  */
 export class NotedMisses {
   readonly generation: number;
+  readonly origin: number;
   /** The noted misses by key hash. Keys that share a hash are noted and forgotten together. */
   private readonly numbers = new Map<number, number>();
-  private lastNumber = 0;
+  private lastNumber: number;
   /** The invalidated prefixes in Latin-1, oldest first. Keys are not stored, so a miss is checked when it is used. */
   private readonly prefixes = new Map<string, InvalidatedPrefix>();
   /** The misses up to this number are invalid. */
   private forgottenUpTo = 0;
 
-  /** @param generation A number that differs for each tenure of a primary or leader. */
-  constructor(generation: number) {
+  /**
+   * @param generation A number that differs for each tenure of a primary or leader.
+   * @param origin The number before the first miss, which differs between clusters.
+   */
+  constructor(generation: number, origin = 0) {
     this.generation = generation;
+    this.origin = this.lastNumber = origin;
   }
 
   /** Returns `reply`, adding the miss if `request` asked for one to be recorded. */

@@ -182,10 +182,11 @@ export class SegmentKvStore implements KvStore {
     this.protecting(undefined, () => this.segments.tick(timeMs, THRESHOLDS.advanceTimeBytes));
   }
 
-  onFounded(clusterId: string): void {
+  onFounded(clusterId: string, versionOrigin = 0): void {
     if (this.founded) return;
     assert(this.lastVersion === 0, 'a cluster is founded before anything is written');
     this.founded = true;
+    this.lastVersion = versionOrigin;
     this.seed = seedOfCluster(clusterId);
     this.startEmpty();
   }

@@ -85,8 +85,8 @@ export interface KvStore {
   readonly batches: LoggedBatches;
   readonly completions: CompletionTable;
 
-  /** Sets the cluster id. It must be called before the first write; a later call has no effect. */
-  onFounded(clusterId: string): void;
+  /** Sets the cluster id and the number before the first version. Only the first call counts, which precedes all writes. */
+  onFounded(clusterId: string, versionOrigin?: number): void;
   /**
    * Decides and executes one write at the log time, copying whatever it retains. It never throws because of client
    * input. A piece has no reply unless it is refused, in which case the rest of its value is useless.

@@ -48,7 +48,7 @@ export class Decisions {
     this.partition = partition;
     this.timeMs = timeMs;
     this.primary = primary;
-    this.misses = new NotedMisses(epoch);
+    this.misses = new NotedMisses(epoch, primary.versions.versionAt(0));
     this.decisions = new KvDecisions({
       segments: () => primary.store,
       nextVersion: (key) => primary.versions.nextVersion(primary.store.partition.keyTag(key)),

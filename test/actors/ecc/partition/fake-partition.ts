@@ -104,6 +104,10 @@ export class FakePartition implements PrimaryPartition {
     this.lastIndex++;
   }
 
+  versionAt(index: number): number {
+    return index;
+  }
+
   skipVersions(count: number): number {
     this.lastIndex += count;
     return this.nextVersion();
