@@ -1,6 +1,7 @@
 /** Describes how an operator's command reaches a cluster, and parses the values of its flags. */
 import { durationMs } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
+import { mayHoldLogin } from '../base/redact.js';
 import type { CredentialFlags } from './credentials.js';
 
 /** The parsed values of the connection flags. */
@@ -10,6 +11,10 @@ export interface Connection extends CredentialFlags {
 }
 
 export function splitEndpoints(text: string): string[] {
+  if (mayHoldLogin(text)) {
+    const login = 'give a login with --user and --password-file';
+    throw new DcacheError('INVALID_ARGUMENT', `--endpoints takes host:port, like 127.0.0.1:7101, and no URL; ${login}`);
+  }
   return text
     .split(',')
     .map((part) => part.trim())

@@ -1,8 +1,7 @@
 /** Reads the credentials that a command presents for the operator, and with which it verifies the nodes. */
-import { readFileSync } from 'node:fs';
-import { DcacheError, reasonOf } from '../base/errors.js';
 import { clientDialer, type ClientCredentials, IS_IMPORT } from '../net/security/client-dialer.js';
 import type { Dialer } from '../net/security/dialer.js';
+import { clusterSecretIn, flagSource, passwordIn, readSecretFile } from '../net/security/secret-files.js';
 
 export interface CredentialFlags {
   readonly tls?: boolean | undefined;
@@ -18,8 +17,8 @@ export interface CredentialFlags {
 
 /** Returns the credentials that the flags specify. Throws INVALID_ARGUMENT if a file cannot be read. */
 export function credentialsOf(flags: CredentialFlags): ClientCredentials {
-  const { user } = flags;
-  const password = flags['password-file'] === undefined ? process.env['DCACHE_PASSWORD'] : passwordIn(flags);
+  const { user, 'password-file': file } = flags;
+  const password = file === undefined ? process.env['DCACHE_PASSWORD'] : readPassword(file);
   return {
     tls: tlsOf(flags),
     user,
@@ -35,24 +34,18 @@ export function dialerOf(flags: CredentialFlags): Dialer {
 
 function tlsOf(flags: CredentialFlags): ClientCredentials['tls'] {
   const secret = flags['cluster-secret-file'];
-  if (secret !== undefined) return { clusterSecret: read('cluster-secret-file', secret) };
+  if (secret !== undefined) return { clusterSecret: clusterSecretIn(read('cluster-secret-file', secret)) };
   const files = { ca: flags['tls-ca'], cert: flags['tls-cert'], key: flags['tls-key'] };
   const given = Object.entries(files).flatMap(([name, path]) =>
-    path === undefined ? [] : [[name, read(`tls-${name}`, path)]],
+    path === undefined ? [] : [[name, read(`tls-${name}`, path).toString()]],
   );
   return given.length === 0 ? flags.tls : (Object.fromEntries(given) as ClientCredentials['tls']);
 }
 
-/** Reads the password file. A trailing newline comes from the editor and is not part of the password. */
-function passwordIn(flags: CredentialFlags): string {
-  return read('password-file', flags['password-file'] ?? '').replace(/\r?\n$/, '');
+function readPassword(path: string): string {
+  return passwordIn(read('password-file', path), flagSource('password-file'));
 }
 
-function read(flag: string, path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    const reason = reasonOf(error);
-    throw new DcacheError('INVALID_ARGUMENT', `--${flag} cannot be read: ${reason}`, { cause: error });
-  }
+function read(flag: string, path: string): Buffer {
+  return readSecretFile(path, flagSource(flag));
 }

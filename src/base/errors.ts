@@ -6,6 +6,7 @@
  * A request has one of three outcomes: done, definitely not done, or unknown. `outcome` says which of the last two an
  * error means for a write. A read has no effect and can be retried either way.
  */
+import { withoutLogins } from './redact.js';
 
 /** The gRPC status names; see https://grpc.io/docs/guides/status-codes/ */
 export type GrpcStatusName =
@@ -245,7 +246,7 @@ export class DcacheError extends Error {
   readonly code: ErrorCode;
 
   constructor(code: ErrorCode, message: string, options: { readonly cause?: unknown } = {}) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause });
+    super(withoutLogins(message), options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
   }
 

@@ -5,6 +5,7 @@ import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
 import { DataOmitted } from '../base/omission-report.js';
+import { withoutLogins } from '../base/redact.js';
 import { standardWriter } from '../platform/system/line-writer.js';
 import { withConnectionFlags } from './hints/connection-hints.js';
 
@@ -28,7 +29,8 @@ export function reportFailure(error: unknown, argv: readonly string[]): number {
   const message = withConnectionFlags(failure.message);
   if (json) process.stdout.write(`${JSON.stringify(failureAsJson(failure, message), null, 2)}\n`);
   else process.stderr.write(`${failure.code === 'NOT_FOUND' ? '' : 'error: '}${message}\n`);
-  if (argv.includes('--debug')) process.stderr.write(`${(error instanceof Error && error.stack) || String(error)}\n`);
+  if (argv.includes('--debug'))
+    process.stderr.write(`${withoutLogins((error instanceof Error && error.stack) || String(error))}\n`);
   else if (failure.code === 'INTERNAL' && !json)
     process.stderr.write('This is a bug in dcache. --debug shows the stack trace.\n');
   return exitCodeOf(failure);
@@ -70,7 +72,7 @@ export function isUsageError(error: unknown): error is Error {
 export function usageError(error: Error, commandId?: string): DcacheError {
   const message = stripVTControlCharacters(error.message)
     .replace(/\nSee more help with --help$/, '')
-    .replace(/(\w:\/\/)\S+@/g, '$1...@'); // An address may contain a password.
+    .replace(/(--[\w-]*(?:pass|secret|auth)[\w-]*=)[^\n]*/gi, '$1...');
   const command = ['dcache', ...(commandId?.split(':') ?? [])].join(' ');
   return new DcacheError('INVALID_ARGUMENT', `${message}\nSee: ${command} --help`, { cause: error });
 }

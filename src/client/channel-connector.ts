@@ -113,7 +113,7 @@ export class ChannelConnector {
   private dial(address: string): Connection {
     const { connections, dialer } = this.deps;
     const link = new PeerLink(address, {
-      greeting: { clusterId: connections.clusterId, authorization: dialer.callHeaders?.['authorization'] ?? '' },
+      greeting: { clusterId: connections.clusterId, authorization: dialer.authorization?.() ?? '' },
       dialer,
       handshakeMs: Math.max(CONNECT_TIMEOUT_MS, this.deps.handshakeMs()),
       onEstablished: () => this.onEstablished(connection),

@@ -11,6 +11,7 @@
  * Nothing reads a call's arguments once it has settled, because `encodeKey` and `encodeOwned` copy the caller's bytes.
  */
 import { randomInt } from 'node:crypto';
+import { inspect } from 'node:util';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -570,6 +571,16 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     this.channels.close();
     this.near?.cache.close();
     return this.requester.close(this.computed.close());
+  }
+
+  /** Describes the client to loggers, without its credentials, connections and cached values. */
+  toJSON(): { readonly endpoints: readonly string[] } {
+    return this.requester.toJSON();
+  }
+
+  /** @internal */
+  [inspect.custom](): string {
+    return `DcacheClient ${inspect(this.toJSON())}`;
   }
 
   /** Closes the client at the end of an `await using` block. */

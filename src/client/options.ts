@@ -3,6 +3,7 @@ import { parseBytes } from '../base/amounts.js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { mayHoldLogin } from '../base/redact.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
 import {
   type RequestOf,
@@ -168,6 +169,8 @@ export function checkClientOptions<V>(given: DcacheClientOptions<V>): CheckedCli
     throw new DcacheError('CONFIG_INVALID', `endpoints is ${kindOf(endpoints)}; it must be an array of host:port`);
   }
   if (endpoints.length === 0) throw new DcacheError('CONFIG_INVALID', 'a client needs at least one endpoint');
+  if ([...endpoints].some((address) => mayHoldLogin(String(address))))
+    throw invalidOption('endpoints', 'host:port, like 127.0.0.1:7101; give a URL or a login as url');
   for (const address of endpoints) {
     if (typeof address !== 'string' || !(parseAddress(address) !== undefined && parseAddress(address)?.port !== 0)) {
       throw new DcacheError('CONFIG_INVALID', `the endpoint "${address}" is not host:port, like 127.0.0.1:7101`);

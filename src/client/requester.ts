@@ -4,6 +4,7 @@
  * A request that definitely had no effect is retried, on another node if that can help. If an outcome stays unknown
  * (attempts.ts), only reads are retried, since a write could reappear after another client's later write.
  */
+import { inspect } from 'node:util';
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode, UnsafeAddress } from '../base/errors.js';
@@ -129,6 +130,15 @@ export class Requester {
       onOutcome: (work, node, outcome) =>
         outcome instanceof DcacheError ? this.onFailure(work, node, outcome) : this.onReply(work, outcome),
     });
+  }
+
+  /** A transaction refers to this object, and may be printed. */
+  toJSON(): { readonly endpoints: readonly string[] } {
+    return { endpoints: this.options.endpoints };
+  }
+
+  [inspect.custom](): object {
+    return this.toJSON();
   }
 
   /** The timeout of requests that do not specify their own. */

@@ -1,5 +1,6 @@
 /** Adds the current command's connection flags to suggested commands, so that they reach the same cluster. */
 import { resolve } from 'node:path';
+import { mayHoldLogin } from '../../base/redact.js';
 import { quoted } from '../../base/shell-words.js';
 import { withConnectionArgs } from '../../service/reports/status/typed-commands.js';
 import { credentialFlags } from '../flags/credentials.js';
@@ -26,6 +27,7 @@ export function connectionArgs(argv: readonly string[]): string {
     if (!flag.startsWith('--') || !NAMES.includes(name)) return [];
     if (name === 'tls') return [flag];
     const value = same ?? argv[i + 1] ?? '';
+    if (name === 'endpoints' && mayHoldLogin(value)) return [];
     return [flag, quoted(STRING_FLAGS.includes(name) ? value : resolve(value))];
   });
   return words.map((word) => ` ${word}`).join('');

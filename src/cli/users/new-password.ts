@@ -2,41 +2,21 @@
  * Reads a user's new password from a file or the terminal. It is never taken as an argument, which other users of the
  * machine and the shell history would see.
  */
-import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { DcacheError, reasonOf } from '../../base/errors.js';
+import { DcacheError } from '../../base/errors.js';
+import { flagSource, passwordIn, readSecretFile } from '../../net/security/secret-files.js';
 import { readValue } from '../flags/read-value.js';
 
 /**
- * Returns the file's text without the trailing newline that editors and `echo` add. Rejects with INVALID_ARGUMENT.
+ * Rejects with INVALID_ARGUMENT.
  * @param file A path, or - for stdin.
  */
 export async function readPasswordFile(file: string): Promise<string> {
-  const text = asText(file === '-' ? await readValue(undefined, '-') : await readOrThrow(file)).replace(/\r?\n$/, '');
-  if (text === '') throw invalidPassword('is empty');
-  if (/[\r\n]/.test(text)) throw invalidPassword('has several lines; a password must be one line');
-  return text;
-}
-
-async function readOrThrow(file: string): Promise<Buffer> {
-  try {
-    return await readFile(file);
-  } catch (error) {
-    throw invalidPassword(`cannot be read: ${reasonOf(error)}`);
-  }
-}
-
-function asText(bytes: Buffer): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-  } catch {
-    throw invalidPassword('is not text');
-  }
-}
-
-function invalidPassword(reason: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', `--new-password-file ${reason}`);
+  const source = flagSource('new-password-file');
+  const password = passwordIn(file === '-' ? await readValue(undefined, '-') : readSecretFile(file, source), source);
+  if (password === '') throw new DcacheError(source.code, `${source.name} is empty`);
+  return password;
 }
 
 /** Prompts twice on stderr, without echo. Rejects with INVALID_ARGUMENT, also if there is no terminal. */

@@ -80,9 +80,8 @@ const attempts = new WeakMap<Client, ConnectAttempt>();
 function credentialsOf(dialer: Dialer, address: string, attempt: ConnectAttempt): ChannelCredentials {
   const own = credentials.createInsecure();
   const { host = '', port = 0 } = parseAddress(address) ?? {};
-  const { callHeaders = {} } = dialer;
   const callCredentials = credentials.createFromMetadataGenerator((_, done) =>
-    done(null, Metadata.fromHttp2Headers(callHeaders)),
+    done(null, Metadata.fromHttp2Headers({ authorization: dialer.authorization?.() })),
   );
   const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
     connect: async (socket) => {
@@ -104,7 +103,7 @@ function credentialsOf(dialer: Dialer, address: string, attempt: ConnectAttempt)
       return { socket: secured, secure: secured !== socket };
     },
     waitForReady: () => Promise.resolve(),
-    getCallCredentials: () => (dialer.callHeaders === undefined ? credentials.createEmpty() : callCredentials),
+    getCallCredentials: () => (dialer.authorization === undefined ? credentials.createEmpty() : callCredentials),
     destroy: () => undefined,
   };
   return Object.assign(own, { _createSecureConnector: () => connector, _equals: (other: object) => other === own });

@@ -3,9 +3,10 @@
  * reloaded when they change. The old pair stays in use until a new one is complete.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFileSync, unwatchFile, watchFile } from 'node:fs';
-import { DcacheError, reasonOf } from '../../base/errors.js';
+import { unwatchFile, watchFile } from 'node:fs';
+import { DcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { readSecretFile } from './secret-files.js';
 
 /** The paths of the files. Without `ca`, peers are not asked for a certificate. */
 export interface CertificateFiles {
@@ -110,12 +111,7 @@ export function readCertificates({ cert, key, ca }: CertificateFiles): Certifica
 }
 
 function read(path: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch (error) {
-    const reason = reasonOf(error);
-    throw new DcacheError('CONFIG_INVALID', `a TLS file cannot be read: ${reason}`, { cause: error });
-  }
+  return readSecretFile(path, { name: 'a TLS file', code: 'CONFIG_INVALID' });
 }
 
 const PEM = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;

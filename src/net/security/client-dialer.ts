@@ -36,17 +36,21 @@ export function clientDialer(credentials: ClientCredentials): Dialer {
   const transport = tls === undefined || tls === false ? PLAIN : new TlsDialer(tlsOptions(tls === true ? {} : tls));
   const words = [...(credentials[IS_IMPORT] === true ? [IMPORT_SCHEME] : []), ...basicLogin(credentials)];
   if (words.length === 0) return transport;
+  const authorization = words.join(' ');
   return {
     connect: (options) => transport.connect(options),
     secure: (socket, host, port, protocols) => transport.secure(socket, host, port, protocols),
     get certificateProblem() {
       return transport.certificateProblem;
     },
-    callHeaders: { authorization: words.join(' ') },
+    authorization: () => authorization,
   };
 }
 
 function basicLogin({ user, password }: ClientCredentials): readonly string[] {
+  // The text after the colon is probably a password.
+  if (user?.includes(':') === true)
+    throw new DcacheError('CONFIG_INVALID', 'the user name contains a colon; give the password separately');
   if (password === undefined) {
     if (user === undefined) return [];
     throw new DcacheError(
@@ -54,9 +58,7 @@ function basicLogin({ user, password }: ClientCredentials): readonly string[] {
       `the user "${user}" has no password: give both, or a certificate with that name`,
     );
   }
-  const name = user ?? 'default';
-  if (name.includes(':')) throw new DcacheError('CONFIG_INVALID', `the user name "${name}" contains a colon`);
-  return ['Basic', Buffer.from(`${name}:${password}`).toString('base64')];
+  return ['Basic', Buffer.from(`${user ?? 'default'}:${password}`).toString('base64')];
 }
 
 export function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): () => ConnectionOptions {

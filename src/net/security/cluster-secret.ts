@@ -3,8 +3,7 @@
  * both ends know the secret without sending it, and encrypts the connection. Nodes therefore need no certificates.
  */
 import { hkdfSync } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { DcacheError, reasonOf } from '../../base/errors.js';
+import { DcacheError } from '../../base/errors.js';
 
 /**
  * The minimum length of the secret. An eavesdropper can test guesses against a handshake, so it must be unguessable.
@@ -14,21 +13,6 @@ const KEY_BYTES = 32;
 
 /** The PSK identity that a node sends when it connects. */
 export const PSK_IDENTITY = 'dcache-node';
-
-/**
- * Returns the key derived from the secret in the file, ignoring surrounding white space. Throws CONFIG_INVALID if the
- * file cannot be used.
- */
-export function readClusterSecret(path: string): Buffer {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8').trim();
-  } catch (error) {
-    const reason = reasonOf(error);
-    throw new DcacheError('CONFIG_INVALID', `the cluster secret cannot be read: ${reason}`, { cause: error });
-  }
-  return deriveKey(text, path);
-}
 
 /**
  * Derives the key from a secret. Throws CONFIG_INVALID if the secret is short enough to be guessed.

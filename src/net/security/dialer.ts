@@ -20,8 +20,8 @@ export interface Dialer {
   secure(socket: Socket, host: string, port: number, protocols: readonly string[]): Promise<Socket>;
   /** The reason why peers may refuse this side's certificate, if it can be determined locally. */
   readonly certificateProblem?: string | undefined;
-  /** The headers to send with each gRPC call. */
-  readonly callHeaders?: Readonly<Record<string, string>>;
+  /** Returns the authorization header of each call and link. It is a function, so that nothing can print its result. */
+  readonly authorization?: (() => string) | undefined;
   /** Whether the handshake of a Cluster call may take its whole timeout, because no other node is left to try. */
   readonly isLastResort?: boolean;
 }
@@ -31,7 +31,7 @@ export function asLastResort(dialer: Dialer): Dialer {
     connect: (options) => dialer.connect(options),
     secure: (socket, host, port, protocols) => dialer.secure(socket, host, port, protocols),
     certificateProblem: dialer.certificateProblem,
-    ...(dialer.callHeaders && { callHeaders: dialer.callHeaders }),
+    authorization: dialer.authorization,
     isLastResort: true,
   };
 }

@@ -10,7 +10,8 @@ import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
 import { Certificates, certificatesIn, readCertificates, type CertificateFiles } from './certificates.js';
-import { readClusterSecret } from './cluster-secret.js';
+import { deriveKey } from './cluster-secret.js';
+import { clusterSecretIn, readSecretFile } from './secret-files.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 import { OPEN_PORT, TlsPortGuard, type PortGuard, type RefusalReason } from './port-guard.js';
 
@@ -205,4 +206,9 @@ function issuersOf(certificate: DetailedPeerCertificate): readonly string[] {
     issuer = issuer.issuerCertificate;
   }
   return found;
+}
+
+function readClusterSecret(path: string): Buffer {
+  const file = readSecretFile(path, { name: 'the cluster secret', code: 'CONFIG_INVALID' });
+  return deriveKey(clusterSecretIn(file), path);
 }

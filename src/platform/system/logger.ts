@@ -6,6 +6,7 @@
 import { isatty } from 'node:tty';
 import { pino, type Logger as PinoLogger } from 'pino';
 import type { AnyLogFields, LogFields, LogLevel, Logger } from '../../base/log.js';
+import { withoutLogins } from '../../base/redact.js';
 import { LineWriter, standardWriter } from './line-writer.js';
 
 export const LOG_FORMATS = ['auto', 'json', 'pretty'] as const;
@@ -37,9 +38,8 @@ function sanitize(name: string, value: unknown): string | number | boolean {
   if (REDACTED_NAMES.has(name)) return '[redacted]';
   if (typeof value === 'number' || typeof value === 'boolean') return value;
   if (typeof value !== 'string') return `[${typeof value}]`;
-  return value.length <= MAX_STRING_LENGTH
-    ? value
-    : `${value.slice(0, MAX_STRING_LENGTH)}... (${value.length} characters)`;
+  const text = withoutLogins(value);
+  return text.length <= MAX_STRING_LENGTH ? text : `${text.slice(0, MAX_STRING_LENGTH)}... (${text.length} characters)`;
 }
 
 /**

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
 import { DcacheError } from '../../../base/errors.js';
+import { readSecretFile } from '../../../net/security/secret-files.js';
 import { isNodeId } from '../../../base/ids.js';
 import { quoted } from '../../../base/shell-words.js';
 import { DEFAULT_ENDPOINT_COUNT, defaultNode } from '../../../core/cluster/default-layout.js';
@@ -167,7 +168,10 @@ function subjectsIn(dir: string): readonly Subject[] {
 function readCa(dir: string): CertificateAndKey {
   const [cert, key] = [join(dir, `${CA_NAME}.pem`), join(dir, `${CA_NAME}-key.pem`)];
   if (!existsSync(key)) throw new DcacheError('INVALID_ARGUMENT', `the private key of the CA is missing: ${key}`);
-  return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+  return {
+    cert: readFileSync(cert, 'utf8'),
+    key: readSecretFile(key, { name: 'the key of the CA', code: 'INVALID_ARGUMENT' }).toString(),
+  };
 }
 
 function validFor(days: number): Validity {

@@ -18,7 +18,7 @@ export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'on
 /** Dials a client link. Returns undefined if none can be made. */
 export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient | undefined {
   const { clusterId, dialer } = deps;
-  const authorization = dialer.callHeaders?.['authorization'] ?? '';
+  const authorization = dialer.authorization?.() ?? '';
   const introduction = clientDialHandshake('client', address, { clusterId, authorization });
   if (parseAddress(address) === undefined || introduction.greeting.length > MAX_CLIENT_HANDSHAKE_BYTES)
     return undefined;

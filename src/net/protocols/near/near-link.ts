@@ -124,7 +124,7 @@ export class NearResponder extends NearEndpoint<ToHolder, ToNode> {
 /** The near cache's end of the link. */
 export class NearLink extends NearEndpoint<ToNode, ToHolder> {
   constructor(address: string, clusterId: string, dialer: Dialer, listener: NearListener<ToHolder>) {
-    const authorization = dialer.callHeaders?.['authorization'] ?? '';
+    const authorization = dialer.authorization?.() ?? '';
     const options: DialOptions = {
       introduction: clientDialHandshake('near', address, { clusterId, authorization }),
       dialer: { connect: (target) => dialer.connect(target).unref() },
