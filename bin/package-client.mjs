@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { prepare } from './prepare.mjs';
 import { inAscii, NEVER_LOADED, ownAddresses, withConstants } from './tooling/bundle-dcache.mjs';
-import { KEYV_SHARES_INDEX, withoutRequire } from './tooling/bundle-library.mjs';
+import { KEYV_SHARES_INDEX, withoutRequire, writeRequireEntries } from './tooling/bundle-library.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { NOTICES_FILE, noticeOfFile, noticesOfInputs, renderNotices } from './tooling/notices.mjs';
 import { ToolError, runCaptured, runMain, say } from './tooling/run.mjs';
@@ -69,6 +69,7 @@ await runMain(async ([destination = join(ROOT, 'package')]) => {
       for (const [name, text] of Object.entries(types)) writeFileSync(join(folder, format, `${name}.d.ts`), text);
       inputs.push(...(await writeCode(join(folder, format), format)));
     }
+    writeRequireEntries(join(folder, 'cjs'));
     const head = 'dcache-client includes the following software.\n\n';
     // @bufbuild/protobuf ships without the terms of its licences.
     const terms = noticeOfFile('BSD 3-Clause License', 'BSD-3-Clause', join(SOURCES, 'bsd-3-clause.txt'));

@@ -76,6 +76,21 @@ export const withoutRequire = {
   },
 };
 
+/**
+ * Writes the entry points of `require` into the folder of the CommonJS copy. They choose a copy at run time, because the
+ * export condition `module-sync` would make a file tracer and the deployed Node choose different ones.
+ */
+export function writeRequireEntries(folder) {
+  for (const name of ENTRIES) {
+    const code = `'use strict';
+// Node's own loader shares the ES module with \`import\`. That of Jest has no extensions, and cannot load it.
+if (process.features.require_module && require.extensions?.['.js']) module.exports = require('../esm/${name}.js');
+else module.exports = require('./${name}.js');
+`;
+    writeFileSync(join(folder, `require-${name}.js`), code);
+  }
+}
+
 /** Adds the declaration files that `path` in dist/ depends on, including itself. */
 function addDeclarations(path, found) {
   if (found.has(path)) return;
@@ -125,6 +140,7 @@ export async function bundleLibrary() {
     mkdirSync(dirname(join(ROOT, COMMONJS, path)), { recursive: true });
     cpSync(join(ROOT, 'dist', path), join(ROOT, COMMONJS, path));
   }
-  writeFileSync(join(ROOT, COMMONJS, 'package.json'), '{ "type": "commonjs", "sideEffects": false }\n');
+  writeFileSync(join(ROOT, COMMONJS, 'package.json'), '{ "type": "commonjs" }\n');
+  writeRequireEntries(join(ROOT, COMMONJS));
   return Object.keys(metafile.inputs);
 }
