@@ -124,8 +124,7 @@ export class OmissionReport {
 
   /**
    * Throws DATA_OMITTED if a kind has occurred that is not allowed. The caller prints `lines` first.
-   * @param isLenient Tolerates the omissions with which `kv load` succeeds unless it has --strict, and
-   * those of an export that lose nothing that dcache could restore.
+   * @param isLenient Tolerates the omissions of an export that lose nothing that dcache could restore.
    * @param result The command's result, for --json.
    */
   check(allowed: readonly Omission[], isLenient = false, result: object = {}): void {

@@ -104,20 +104,46 @@ test('a dump that is interrupted between two writes fails to load', async () => 
   await dcache(['kv', 'del', 'torn:0', 'torn:1']);
 });
 
-test('the missing lines of a dump are reported, and fail with --strict unless that is allowed', async () => {
+test('the missing lines of a dump fail its load, unless that is allowed', async () => {
   await dcache(['kv', 'mset', 'cut:1=a', 'cut:2=b', 'cut:3=c']);
   const [first, second, last] = (await dcache(['kv', 'dump', 'cut:'])).out.split('\n');
   const load = (lines: readonly unknown[], ...flags: string[]): Promise<Result> =>
     dcache(['kv', 'load', ...flags, '-'], lines.join('\n'));
   expect(await load([last, second, first], '--strict')).toMatchObject({ exitCode: 0, err: '' });
   expect(await load([first, second])).toMatchObject({
-    exitCode: 0,
+    exitCode: 6,
     err: expect.stringContaining('stdin is truncated') as string,
   });
-  expect(await load([first, second], '--strict')).toMatchObject({ exitCode: 6 });
-  expect(await load([first, second], '--strict', '--allow', 'type,truncation')).toMatchObject({ exitCode: 0 });
-  expect(await load([first, last])).toMatchObject({ exitCode: 0, err: 'stdin has 2 of the 3 keys that were dumped\n' });
-  expect(await load([first, last], '--strict')).toMatchObject({ exitCode: 6 });
+  expect(await load([first, second], '--allow', 'type,truncation')).toMatchObject({ exitCode: 0 });
+  expect(await load([first, last])).toMatchObject({
+    exitCode: 6,
+    err: expect.stringContaining('stdin has 2 of the 3 keys that were dumped\n') as string,
+  });
+});
+
+test('what is skipped without losing a key fails only with --strict', async () => {
+  for (const table of ['key,value,owner\nt,1,ann\n', 'Prices\nkey,value\nt,1\n', 'key,value\n,0\nt,1\n']) {
+    const loads = [await dcache(['kv', 'load', '-'], table), await dcache(['kv', 'load', '-', '--strict'], table)];
+    expect(loads.map(({ exitCode }) => exitCode)).toEqual([0, 6]);
+  }
+});
+
+test('a whole dump has the function libraries, even if there is no key', async () => {
+  const redis = await RedisSocket.open(cluster.planOf('n1').redis);
+  const code = "#!lua name=fruit\nredis.register_function('fruit', function() return 'cherry' end)";
+  await redis.ask('FUNCTION', 'LOAD', code);
+  await redis.ask('SET', 'kept', '1');
+  expect((await dcache(['kv', 'dump', 'kept'])).out).not.toContain('lua');
+  for (const isEmpty of [false, true]) {
+    if (isEmpty) await redis.ask('FLUSHALL');
+    const dumped = await dcache(['kv', 'dump']);
+    expect(dumped).toMatchObject({ exitCode: 0, err: '' });
+    await redis.ask('FUNCTION', 'FLUSH');
+    expect(await dcache(['kv', 'load', '-', '--strict'], dumped.out)).toMatchObject({ exitCode: 0 });
+    expect(await redis.ask('FCALL', 'fruit', '0')).toContain('cherry');
+  }
+  await redis.ask('FUNCTION', 'FLUSH');
+  redis.close();
 });
 
 test('a Redis address is not silently taken as a prefix to dump', async () => {

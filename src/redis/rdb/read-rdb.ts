@@ -25,6 +25,12 @@ export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
 const MAGIC_BYTES = 9;
 const FIRST_VERSION_WITH_CHECKSUM = 5;
 const MAX_BATCH_ENTRIES = 1_024;
+/** KeyDB follows a collection with these for each member that expires. */
+const MEMBER_EXPIRY_AUX = /^keydb-subexpire-/;
+/** The AUX fields among the keys that hold no data: statistics, KeyDB's replication clock and cached scripts. */
+const HARMLESS_AUX = /^(?:slot-info|mvcc-tstamp|lua|repl-.*)$/;
+/** Dragonfly puts the definitions of its indexes before the keys. */
+const INDEX_AUX = /^search-/;
 
 export interface RdbKey {
   readonly type: 'key';
@@ -40,7 +46,12 @@ export type RdbEntry =
   | RdbKey
   | { readonly type: 'library'; readonly code: Buffer }
   /** Server state that dcache has no equivalent of. */
-  | { readonly type: 'metadata'; readonly name: Buffer; readonly description: string };
+  | {
+      readonly type: 'metadata';
+      readonly omission: 'metadata' | 'field-expiry';
+      readonly name: Buffer;
+      readonly description: string;
+    };
 
 /** Returns whether the entry's value is valid only until the reader moves on. */
 export function isBorrowed(entry: RdbEntry): boolean {
@@ -63,6 +74,9 @@ export class RdbReader {
   private magic = '';
   private database = 0;
   private prefix: KeyPrefix = {};
+  private isAmongKeys = false;
+  /** The last key that was no plain string, until the TTLs of its members have been reported. */
+  private collection: Buffer | undefined;
   /** The name of the key being read, for messages. */
   private name: Buffer | undefined;
 
@@ -163,6 +177,7 @@ export class RdbReader {
     switch (opcode) {
       case OPCODE.selectDatabase:
         this.database = yield* input.length();
+        this.isAmongKeys = true;
         break;
       case OPCODE.expiryMs:
         this.prefix.expiresAtMs = Number((yield* input.take(8)).readBigInt64LE());
@@ -171,8 +186,7 @@ export class RdbReader {
         this.prefix.expiresAtMs = 1000 * (yield* input.take(4)).readInt32LE();
         break;
       case OPCODE.aux:
-        this.onAux(toLatin1(yield* input.string()), yield* input.string());
-        break;
+        return this.onAux(toLatin1(yield* input.string()), yield* input.string());
       case OPCODE.frequency:
         yield* input.skip(1);
         break;
@@ -201,10 +215,21 @@ export class RdbReader {
     return undefined;
   }
 
-  private onAux(name: string, value: Buffer): void {
-    if (name === FIELD_EXPIRY_AUX) (this.prefix.fieldExpiry ??= new Scratch(this.scratch)).append(value);
-    else this.aux.set(name, value);
+  /** Returns an entry for a field whose data is dropped. */
+  private onAux(name: string, value: Buffer): RdbEntry | undefined {
+    if (name === FIELD_EXPIRY_AUX) return void (this.prefix.fieldExpiry ??= new Scratch(this.scratch)).append(value);
+    const { collection } = this;
+    if (MEMBER_EXPIRY_AUX.test(name)) {
+      this.collection = undefined;
+      const description = "KeyDB's TTLs of its members are dropped, so those members never expire";
+      return collection && { type: 'metadata', omission: 'field-expiry', name: collection, description };
+    }
+    const isNew = !this.aux.has(name);
+    this.aux.set(name, value);
     this.hasSlotInfo ||= name === 'slot-info';
+    if (!isNew || !(this.isAmongKeys ? !HARMLESS_AUX.test(name) : INDEX_AUX.test(name))) return undefined;
+    const description = 'the data in the AUX fields of this name is dropped';
+    return { type: 'metadata', omission: 'metadata', name: Buffer.from(name, 'latin1'), description };
   }
 
   private *readModuleAux(): Parse<RdbEntry | undefined> {
@@ -216,14 +241,19 @@ export class RdbReader {
     });
     if (items === 0) return undefined;
     const name = Buffer.from(moduleNameOf(data));
-    return { type: 'metadata', name, description: 'the global data of this module is dropped' };
+    return { type: 'metadata', omission: 'metadata', name, description: 'the global data of this module is dropped' };
   }
 
   private *readSlotImport(): Parse<RdbEntry> {
     const { input } = this;
     const name = yield* input.string();
     yield* input.skipLengths(2 * (yield* input.length()));
-    return { type: 'metadata', name, description: 'this slot import was unfinished, so its keys may be outdated' };
+    return {
+      type: 'metadata',
+      omission: 'metadata',
+      name,
+      description: 'this slot import was unfinished, so its keys may be outdated',
+    };
   }
 
   private *skipKeyMetadata(): Parse {
@@ -242,6 +272,7 @@ export class RdbReader {
     if (skip === undefined)
       throw this.corrupt(`is damaged or too new (${this.magic}): it has the unknown type ${type}`);
     const name = (this.name = yield* input.string());
+    if (type !== TYPE.string) this.collection = Buffer.from(name);
     const body = yield* input.value(skip);
     // Some versions of Redis could save a collection without elements, and all skip it when they load.
     return type !== TYPE.string && body.length === 1 ? undefined : this.keyOf(type, name, body);

@@ -88,7 +88,7 @@ async function readShard(
       const reader = new RdbReader(scratch);
       let savedAtMs: number | undefined;
       for await (const entry of reader.read(chunks)) {
-        if (entry.type === 'metadata') keys.leftOut.add('metadata', entry.name, entry.description);
+        if (entry.type === 'metadata') keys.leftOut.add(entry.omission, entry.name, entry.description);
         if (entry.type !== 'key') continue;
         if (reader.hasSlotInfo) shard.slots.add(slotOf(entry.name));
         keys.add(entry, (savedAtMs ??= 1000 * (numberIn(reader, 'ctime') ?? Date.now() / 1000)));

@@ -5,9 +5,19 @@ import { malformed } from './fields.js';
 export interface Row {
   /** The 1-based line on which the row begins. */
   readonly line: number;
+  /** The number of its lines, by default 1. */
+  readonly lineCount?: number;
   readonly fields: readonly string[];
   /** Whether an unquoted field has leading or trailing blanks. */
   readonly hasBlanks: boolean;
+}
+
+export interface Dialect {
+  readonly delimiter: string;
+  /** Whether to strip the blanks around a field, as in "fruit , cherry". */
+  readonly isPadded: boolean;
+  /** With `unknown`, quotes are those of CSV where CSV needs them, and are refused elsewhere. The default is `csv`. */
+  readonly quoting?: 'csv' | 'none' | 'unknown';
 }
 
 interface Parsed {
@@ -17,45 +27,66 @@ interface Parsed {
 
 const EDGE_BLANK = /^[ \t\u00a0]|[ \t\u00a0]$/;
 const TEXT_AFTER_QUOTE = 'unexpected text after the closing quote of a field';
+const LITERAL_QUOTES =
+  'if quotes belong to the values, as in the output of sqlite3, psql or mysql, give --format table';
 
 /**
  * Yields the rows of CSV (RFC 4180), except empty lines. A quote within an unquoted field is literal. Throws
  * INVALID_ARGUMENT, after yielding the rows before the bad one.
  * @param name The file name, for messages.
- * @param isPadded Whether to strip the blanks around a field, as in "fruit , cherry".
  */
 export async function* csvRows(
   name: string,
   pieces: AsyncIterable<string>,
-  { delimiter, isPadded }: { readonly delimiter: string; readonly isPadded: boolean },
+  dialect: Dialect,
 ): AsyncGenerator<Row, void, undefined> {
+  const { delimiter, quoting } = dialect;
+  const advice = quoting === 'unknown' ? `; ${LITERAL_QUOTES}` : '';
   let line = 1;
   try {
-    for await (const parsed of parseChunks(pieces, delimiter, isPadded)) {
+    for await (const parsed of parseChunks(pieces, dialect)) {
       for (const { record: fields, raw } of parsed) {
-        const isQuoted = (field: string): boolean => raw.includes(`"${field.replaceAll('"', '""')}"`);
+        const isQuoted = (field: string): boolean =>
+          quoting !== 'none' && raw.includes(`"${field.replaceAll('"', '""')}"`);
         // The parser takes such a field literally, although it may have ended at a delimiter within the quotes.
-        if (fields.some((field) => field.startsWith('"') && !isQuoted(field)))
-          throw malformed(name, line, TEXT_AFTER_QUOTE);
+        if (quoting !== 'none' && fields.some((field) => field.startsWith('"') && !isQuoted(field)))
+          throw malformed(name, line, TEXT_AFTER_QUOTE + advice);
+        if (quoting === 'unknown' && hasNeedlessQuotes(raw, delimiter))
+          throw malformed(name, line, `a field has quotes that it does not need${advice}, and otherwise --format csv`);
         const hasBlanks = fields.some((field) => EDGE_BLANK.test(field) && !isQuoted(field));
-        if (fields.length > 1 || raw.trim() !== '') yield { line, fields, hasBlanks };
         // The parser's own count takes a CRLF within quotes for two lines.
-        line += fields.reduce((sum, field) => sum + (field.match(/\r\n?|\n/g)?.length ?? 0), 1);
+        const lineCount = fields.reduce((sum, field) => sum + (field.match(/\r\n?|\n/g)?.length ?? 0), 1);
+        if (fields.length > 1 || raw.trim() !== '') yield { line, lineCount, fields, hasBlanks };
+        line += lineCount;
       }
     }
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
     const isOpen = error.code === 'CSV_QUOTE_NOT_CLOSED';
-    throw malformed(name, line, isOpen ? 'a quote is opened here and never closed' : TEXT_AFTER_QUOTE);
+    throw malformed(name, line, (isOpen ? 'a quote is opened here and never closed' : TEXT_AFTER_QUOTE) + advice);
   }
 }
 
+/** Spreadsheets also quote a field for a comma, a semicolon or a blank at its edge. */
+function hasNeedlessQuotes(row: string, delimiter: string): boolean {
+  if (!row.includes('"')) return false;
+  // Each quoted field is matched whole, so that the delimiters within it separate nothing.
+  const quoted = new RegExp(`(?<=^|[${delimiter}\\n])"([^"]*(?:""[^"]*)*)"`, 'g');
+  return [...row.matchAll(quoted)].some(
+    ([, text = '']) => !/[",;\r\n]|^\s|\s$/.test(text) && !text.includes(delimiter),
+  );
+}
+
 /** Yields the records of each chunk. As a stream, the parser would drop those that precede an error. */
-async function* parseChunks(pieces: AsyncIterable<string>, delimiter: string, trim: boolean): AsyncGenerator<Parsed[]> {
+async function* parseChunks(
+  pieces: AsyncIterable<string>,
+  { delimiter, isPadded: trim, quoting }: Dialect,
+): AsyncGenerator<Parsed[]> {
   const parsed: Parsed[] = [];
   const parser = new Parser({
     delimiter,
     trim,
+    quote: quoting === 'none' ? false : '"',
     raw: true,
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,

@@ -12,7 +12,7 @@ export function isBorderLine(text: string): boolean {
 }
 
 /** Matches a footer such as "(2 rows)" or "2 rows in set (0.00 sec)". */
-const ROW_COUNT_FOOTER = /^\(?\d+ rows?\b[^|│]*$/;
+export const ROW_COUNT_FOOTER = /^\(?\d+ rows?\b[^|│]*$/;
 
 /** Splits a line into cells, dropping any outer bars. */
 export function splitCells(line: string, isFramed: boolean): string[] {

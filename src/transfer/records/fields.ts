@@ -6,7 +6,7 @@ import type { Omission } from '../../base/omission-report.js';
 import type { Field } from '../../protocol/fields.js';
 
 /** The file formats that can be specified. */
-export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;
+export const FORMATS = ['jsonl', 'csv', 'table', 'yaml', 'env', 'properties'] as const;
 export type RecordFormat = (typeof FORMATS)[number];
 
 /** The names of record fields in files, as table columns or JSON members. Case, spaces and punctuation are ignored. */
@@ -105,7 +105,7 @@ export class NotTextError extends RecordError {
 /**
  * Receives notes about content that was skipped in a file.
  * @param omission Makes the import fail unless this kind is allowed.
- * @param isTolerated The omission matters only with --strict.
+ * @param isTolerated The omission matters only with --strict, because no key or value is lost.
  */
 export type OnNote = (note: string, omission?: Omission, isTolerated?: boolean) => void;
 

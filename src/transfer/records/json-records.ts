@@ -2,10 +2,10 @@
 import { OmissionReport } from '../../base/omission-report.js';
 import { quoted } from '../../base/shell-words.js';
 import { typeNamed } from '../../protocol/data-types.js';
-import { locate, malformed, NotTextError, type OnNote } from './fields.js';
-import { withDocumentText, withExcerpt } from './json-source.js';
+import { locate, malformed, NotTextError, numberOf, type OnNote, RecordError } from './fields.js';
+import { memberOf, withDocumentText, withExcerpt } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
-import { TrailerCheck } from './trailer.js';
+import { type DumpListener, isTrailerOnly, TrailerCheck } from './trailer.js';
 
 export type Json = Readonly<Record<string, unknown>>;
 
@@ -32,26 +32,26 @@ interface ImportNotes {
 export async function* recordsOf(
   name: string,
   objects: AsyncIterable<JsonObject>,
-  onNote: OnNote,
+  listener: DumpListener,
 ): AsyncGenerator<KvRecord, void, undefined> {
+  const { onNote } = listener;
   const seen: ImportNotes = {
-    leftOut: new OmissionReport('only strings and hashes are loaded from such a file'),
+    leftOut: new OmissionReport('only strings, hashes and JSON documents are loaded from such a file'),
     unknown: new Set(),
     notes: new Set(),
   };
-  const trailer = new TrailerCheck();
+  const trailer = new TrailerCheck(listener);
   let isFirst = true;
   let only: JsonObject | undefined;
   for await (const object of objects) {
     const { line, text, json } = object;
-    if (isFirst && !isRecord(json)) only = object;
+    if (isTrailerOnly(json)) locate(name, line, () => trailer.take(json));
+    else if (isFirst && !isRecord(json)) only = object;
     else if (only !== undefined || !isRecord(json)) {
       const wrong = only ?? object;
       throw malformed(name, wrong.line, missingKeyMessage(name, wrong.json));
     } else {
-      const record = locate(name, line, () =>
-        withExcerpt(text, () => recordOfObject(withDocumentText(trailer.take(json), text), seen)),
-      );
+      const record = locate(name, line, () => withExcerpt(text, () => recordOfObject(trailer.take(json), text, seen)));
       if (record !== undefined) yield record;
     }
     isFirst = false;
@@ -60,7 +60,7 @@ export async function* recordsOf(
   if (seen.unknown.size > 0) onNote(`fields that are not loaded: ${[...seen.unknown].join(', ')}`, 'metadata', true);
   for (const note of seen.notes) onNote(note);
   for (const note of seen.leftOut.lines()) onNote(note, 'type');
-  trailer.end(name, onNote);
+  trailer.end(name);
 }
 
 function isRecord(json: Json): boolean {
@@ -110,22 +110,32 @@ function jqPath(member: string): string {
   return /^[a-z_]\w*$/i.test(member) ? `.${member}` : `.[${JSON.stringify(member)}]`;
 }
 
+/** A `ttl` from this number on is a time after the year 2001. */
+const MIN_UNIX_MS = 1e12;
+const DOCUMENT_TYPES: readonly unknown[] = ['json', 'ReJSON-RL'];
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 
 /**
- * Returns the record for an object, or undefined if it holds neither a string nor a hash. Throws RecordError. Other
+ * Returns the record for an object, or undefined if its type is not loaded. Throws RecordError. Other
  * tools write these forms:
  *
  * - redis-dump: {"db":0,"key":"fruit","ttl":-1,"type":"string","value":"cherry","size":6}, with the ttl in seconds
- * - RIOT: {"key":"fruit","type":"string","value":"cherry","ttl":-1,"memoryUsage":0}
+ * - RIOT: {"key":"fruit","type":"string","value":"cherry","ttl":-1,"memoryUsage":0}, with an expiry time in Unix ms as the ttl
  * - `consul kv export`: {"key":"fruit","flags":0,"value":"Y2hlcnJ5"}
  */
-function recordOfObject(json: Json, { leftOut, unknown, notes }: ImportNotes): KvRecord | undefined {
-  const { key, value, type, ttl, db } = json;
-  if (typeNamed(type) !== undefined && key !== undefined && value !== undefined) {
-    const record = { key, ...(db === undefined ? { ttl } : { db, ttlSeconds: ttl }) };
-    if (type === 'string') return recordOf({ ...record, value });
+function recordOfObject(json: Json, text: string, { leftOut, unknown, notes }: ImportNotes): KvRecord | undefined {
+  const { key, value, type } = json;
+  const isDocument = DOCUMENT_TYPES.includes(type);
+  if ((isDocument || typeNamed(type) !== undefined) && (key ?? json.keyBase64) !== undefined && value !== undefined) {
+    // The sizes are statistics of the source.
+    const { value: _value, type: _type, size: _size, memoryUsage: _memoryUsage, ttl, ...others } = json;
+    const record = { ...others, ...expiryOfTool(ttl, 'db' in json) };
+    if (ttl !== undefined && Object.keys(record).length === Object.keys(others).length)
+      throw new RecordError('it has two TTLs');
+    if (type === 'string') return recordOfJson({ ...record, value }, unknown);
     if (type === 'hash') return recordOfJson({ ...record, hash: value }, unknown);
+    const isText = typeof value === 'string' || value === null;
+    if (isDocument) return recordOfJson({ ...record, json: isText ? value : memberOf(text, 'value') }, unknown);
     leftOut.addType(String(type));
     return undefined;
   }
@@ -133,7 +143,14 @@ function recordOfObject(json: Json, { leftOut, unknown, notes }: ImportNotes): K
     notes.add('values were read as base64, as `consul kv export` writes them');
     return recordOf({ key, valueBase64: value });
   }
-  return recordOfJson(json, unknown);
+  return recordOfJson(withDocumentText(json, text), unknown);
+}
+
+/** Translates the numeric `ttl` of those tools. Any other is left to the rules for records. */
+function expiryOfTool(ttl: unknown, hasDatabase: boolean): Json {
+  if (numberOf(ttl) >= MIN_UNIX_MS) return { endsAtMs: ttl };
+  if (ttl === undefined) return {};
+  return hasDatabase && !Number.isNaN(numberOf(ttl)) ? { ttlSeconds: ttl } : { ttl };
 }
 
 /**

@@ -39,7 +39,7 @@ const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
  * @param object The JSON text of an object.
  * @param wanted A member name, or the result of `fieldOf` for one.
  */
-function memberOf(object: string, wanted: string): string {
+export function memberOf(object: string, wanted: string): string {
   let depth = 0;
   let name: string | undefined;
   let begin = 0;

@@ -1,11 +1,12 @@
 /** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../base/errors.js';
 import { OmissionReport } from '../../base/omission-report.js';
-import { locate, malformed, RecordError, type OnNote } from './fields.js';
+import { locate, malformed, RecordError } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { isRdbToolsOutput, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';
 import type { KvRecord } from './record.js';
 import { type Line, linesOf } from './source-text.js';
+import type { DumpListener } from './trailer.js';
 
 const JSON_EXAMPLE = '{"key": "fruit", "value": "cherry"}';
 
@@ -13,8 +14,12 @@ const JSON_EXAMPLE = '{"key": "fruit", "value": "cherry"}';
  * Reads one object per line.
  * @param name The file name, for messages.
  */
-export function readLines(name: string, pieces: AsyncIterable<string>, onNote: OnNote): AsyncIterable<KvRecord> {
-  return recordsOf(name, objectsOfLines(name, pieces), onNote);
+export function readLines(
+  name: string,
+  pieces: AsyncIterable<string>,
+  listener: DumpListener,
+): AsyncIterable<KvRecord> {
+  return recordsOf(name, objectsOfLines(name, pieces), listener);
 }
 
 async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): AsyncGenerator<JsonObject> {
@@ -59,11 +64,12 @@ export async function* readDocument(
   name: string,
   head: string,
   pieces: AsyncIterable<string>,
-  onNote: OnNote,
+  listener: DumpListener,
 ): AsyncGenerator<KvRecord, void, undefined> {
+  const { onNote } = listener;
   const objects = objectsOfDocument(name, pieces);
   if (!isRdbToolsOutput(head)) {
-    yield* recordsOf(name, objects, onNote);
+    yield* recordsOf(name, objects, listener);
     return;
   }
   const omissions = new OmissionReport('only strings are loaded from such a file');

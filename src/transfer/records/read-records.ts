@@ -1,5 +1,7 @@
 /** Streams the records of a file or stdin, of any size and in any of the common formats. */
 import { DcacheError } from '../../base/errors.js';
+import { counted } from '../../base/omission-report.js';
+import { nameOf } from '../../protocol/databases.js';
 import { fieldBytes } from '../../protocol/fields.js';
 import { locate, malformed, type RecordFormat, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
@@ -11,6 +13,7 @@ import { readYaml } from './read-yaml.js';
 import type { KvRecord, RecordBatch } from './record.js';
 import { textOf, withHead } from './source-text.js';
 import { findHeader } from './table-header.js';
+import type { OnLibrary } from './trailer.js';
 
 /** A batch is limited to this many records and this many bytes. */
 export const BATCH_RECORDS = 4_000;
@@ -33,13 +36,15 @@ const BY_NAME: readonly (readonly [RegExp, RecordFormat])[] = [
 export interface RecordSource {
   /** The source's name, for messages. */
   readonly name: string;
-  /** The format. If undefined, it is detected from the content. */
+  /** The format that the user has stated. Otherwise it follows from the name, or is detected from the content. */
   readonly format?: RecordFormat | undefined;
   /** The encoding of text that does not declare its own. Defaults to UTF-8. */
   readonly encoding?: string | undefined;
   readonly stream: AsyncIterable<Uint8Array | string>;
   /** Receives notes about skipped content. */
   readonly onNote?: OnNote;
+  /** Receives the code of each function library of a dump. */
+  readonly onLibrary?: OnLibrary;
 }
 
 /** Returns the format that a file's name implies, if any. */
@@ -52,7 +57,7 @@ export function formatByName(path: string): RecordFormat | undefined {
  */
 export async function* readBatches(source: RecordSource): AsyncGenerator<RecordBatch, void, undefined> {
   let position = 0;
-  async function* counted(): AsyncGenerator<Uint8Array | string, void, undefined> {
+  async function* measured(): AsyncGenerator<Uint8Array | string, void, undefined> {
     for await (const chunk of source.stream) {
       position += chunk.length;
       yield chunk;
@@ -63,7 +68,7 @@ export async function* readBatches(source: RecordSource): AsyncGenerator<RecordB
   const seen = new Set<string>();
   let repeated = 0;
   try {
-    for await (const record of readRecords({ ...source, stream: counted() })) {
+    for await (const record of readRecords({ ...source, stream: measured() })) {
       records.push(record);
       if (seen.size < MAX_COMPARED) {
         const id = record.key.toString('latin1');
@@ -102,10 +107,16 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
       return;
     }
     let count = 0;
+    let keyless = 0;
     for await (const record of records) {
-      count++;
-      yield record;
+      if (nameOf(record.key).length === 0) keyless++;
+      else {
+        count++;
+        yield record;
+      }
     }
+    if (keyless > 0)
+      onNote(`${counted(keyless, 'record was', 'records were')} skipped: the key is empty`, 'limit', true);
     if (count === 0) onNote(`${name} has no keys`);
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;
@@ -115,19 +126,23 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
 
 /** Detects the format of a text file and returns its records, or undefined if the file is empty. */
 async function readText(source: RecordSource): Promise<AsyncIterable<KvRecord> | undefined> {
-  const { name, stream, encoding, format, onNote = () => undefined } = source;
+  const { name, stream, encoding, format = formatByName(name), onNote = () => undefined } = source;
+  const listener = {
+    onNote,
+    onLibrary: source.onLibrary ?? (() => onNote('a function library was skipped', 'function')),
+  };
   const [head, text] = await withHeadText(textOf(name, stream, encoding));
   const first = head.trimStart()[0];
   if (first === undefined) return undefined;
   if (first === '{' || first === '[') {
-    return isDocument(head) ? readDocument(name, head, text, onNote) : readLines(name, text, onNote);
+    return isDocument(head) ? readDocument(name, head, text, listener) : readLines(name, text, listener);
   }
   if (format === 'yaml') return readYaml(name, text, onNote);
   if (format === 'env' || format === 'properties') return readSettings(name, format, text);
   const header = format === 'jsonl' ? undefined : locate(name, 1, () => findHeader(head));
-  if (header !== undefined) return readTable(name, header, text, onNote);
-  if (format === 'csv') throw missingHeaderError(name, head);
-  return readLines(name, text, onNote);
+  if (header !== undefined) return readTable(name, header, text, onNote, source.format);
+  if (format === 'csv' || format === 'table') throw missingHeaderError(name, head);
+  return readLines(name, text, listener);
 }
 
 async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Promise<[string, AsyncIterable<string>]> {

@@ -31,6 +31,10 @@ export async function* readSettings(
     yield locate(name, partialLine, () => recordOf({ key, value }));
     partial = '';
   }
+  // As in Java, a continuation at the end of the file adds nothing.
+  if (partial === '') return;
+  const [key, value] = propertyOf(partial);
+  yield locate(name, partialLine, () => recordOf({ key, value }));
 }
 
 /** Parses a line of .env, accepting only syntax on which all .env parsers agree. Throws RecordError. */

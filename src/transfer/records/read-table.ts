@@ -1,24 +1,37 @@
 /** Reads records from the rows of a table. */
 import type { Omission } from '../../base/omission-report.js';
+import { nameOf } from '../../protocol/databases.js';
 import type { Field } from '../../protocol/fields.js';
-import { csvRows, type Row } from './csv-reader.js';
+import { csvRows, type Dialect, type Row } from './csv-reader.js';
 import { tableRows } from './drawn-table.js';
-import { locate, RecordError, type OnNote } from './fields.js';
+import { locate, RecordError, type OnNote, type RecordFormat } from './fields.js';
 import { type Fields, type KvRecord, recordOf, recordOfJson, withFields } from './record.js';
 import type { Header } from './table-header.js';
+import { dataRows, shownLine } from './table-margins.js';
 
-/** @param name The file name, for messages. */
+/**
+ * @param name The file name, for messages.
+ * @param givenFormat The format that the user has stated, which decides what quotes mean.
+ */
 export async function* readTable(
   name: string,
   header: Header,
   pieces: AsyncIterable<string>,
   onNote: OnNote,
+  givenFormat: RecordFormat | undefined,
 ): AsyncGenerator<KvRecord, void, undefined> {
+  for (const title of header.titles)
+    onNote(`a line above the header was skipped: ${shownLine(title)}`, 'metadata', true);
   const ignored = header.names.filter((column, i) => header.columns[i] === undefined && column !== '');
   if (ignored.length > 0) onNote(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
   const ambiguities = new Ambiguities(header);
   const hashes = header.columns.includes('field') ? new HashAssembler() : undefined;
-  for await (const row of rowsOf(name, header, pieces)) {
+  for await (const row of dataRows(
+    name,
+    header,
+    rowsOf(name, header, pieces, quotingOf(header, givenFormat)),
+    onNote,
+  )) {
     const record = locate(name, row.line, () => {
       const cells = cellsOf(row, header);
       if (!ambiguities.mayLoad(row, cells)) return undefined;
@@ -32,19 +45,47 @@ export async function* readTable(
   ambiguities.onNote(onNote);
 }
 
-async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<string>): AsyncGenerator<Row> {
+/** Database shells separate their output with bars or tabs, and quote nothing. */
+function quotingOf({ delimiter, isQuoted }: Header, givenFormat: RecordFormat | undefined): Quoting {
+  if (givenFormat !== undefined) return givenFormat === 'table' ? 'none' : 'csv';
+  return isQuoted || delimiter === ',' || delimiter === ';' ? 'csv' : 'unknown';
+}
+
+/** Empties the first lines, whose quotes need not be balanced. */
+async function* withoutLines(count: number, pieces: AsyncIterable<string>): AsyncGenerator<string> {
+  let left = count;
+  let head = '';
+  for await (const piece of pieces) {
+    if (left === 0) yield piece;
+    else {
+      head += piece;
+      const above = new RegExp(`^(?:[^\\r\\n]*(?:\\r\\n|\\n|\\r(?=[^\\n]))){${left}}`).exec(head)?.[0];
+      if (above === undefined) continue;
+      yield '\n'.repeat(left) + head.slice(above.length);
+      left = 0;
+    }
+  }
+}
+
+async function* rowsOf(
+  name: string,
+  header: Header,
+  pieces: AsyncIterable<string>,
+  quoting: Quoting,
+): AsyncGenerator<Row> {
   if (header.isTextTable) {
     const { line, isFramed, columns } = header;
     yield* tableRows(name, pieces, { line, isFramed, keyColumn: columns.indexOf('key') });
     return;
   }
-  for await (const row of csvRows(name, pieces, header)) {
+  for await (const row of csvRows(name, withoutLines(header.line - 1, pieces), { ...header, quoting })) {
     // Old programs end a file with Ctrl-Z.
     const isEnd = row.fields.length === 1 && row.fields[0] === '\x1a';
     if (row.line > header.line && !isEnd && row.fields.some((field) => field.trim() !== '')) yield row;
   }
 }
 
+type Quoting = NonNullable<Dialect['quoting']>;
 type Cells = Fields & { field?: string; json?: string };
 
 /** Maps a row's fields to their columns. Throws RecordError. */
@@ -149,7 +190,12 @@ class HashAssembler {
   add({ field = '', ...cells }: Cells): KvRecord | undefined {
     const row = recordOf(cells);
     const added = { name: Buffer.from(field), value: row.value };
+    // Such a row may continue the hash above it.
+    if (nameOf(row.key).length === 0) throw new RecordError('the key is empty; each row of a hash must name its key');
     if (this.record?.key.equals(row.key) === true) {
+      const { ttlMs = this.record.ttlMs, endsAtMs = this.record.endsAtMs } = row;
+      if (ttlMs !== this.record.ttlMs || endsAtMs !== this.record.endsAtMs)
+        throw new RecordError('its TTL differs from that in the first row of the hash, and a key has only one');
       this.fields.push(added);
       return undefined;
     }

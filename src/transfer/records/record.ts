@@ -133,7 +133,6 @@ export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord
 export function recordOf(fields: Fields): KvRecord {
   const key = bytesOf(fields, 'key');
   const value = bytesOf(fields, 'value');
-  if (key.length === 0) throw new RecordError('the key is empty');
   if (key.length > LIMITS.maxKeyBytes)
     throw new RecordError(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
   checkValueBytes(value.length);

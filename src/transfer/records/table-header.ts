@@ -13,6 +13,10 @@ export interface Header {
   readonly isFramed: boolean;
   /** The meaning of each column, or undefined for one that is not loaded. */
   readonly columns: readonly (Column | undefined)[];
+  /** Whether a column name is in quotes, which shows that the table is quoted as CSV is. */
+  readonly isQuoted: boolean;
+  /** The lines above the header that have text. */
+  readonly titles: readonly string[];
   /** The column names as written. An unnamed column has an empty name. */
   readonly names: readonly string[];
 }
@@ -42,40 +46,46 @@ export function findHeader(text: string): Header | undefined {
       const isPadded = cells.some((cell) => cell !== cell.trim() && cell.trim() !== '');
       const isFramed = /^\s*[|│]/.test(line);
       const isTextTable = (delimiter === '|' || delimiter === '│') && (isPadded || isFramed);
-      const names = (isTextTable ? splitCells(line, isFramed) : cells).map((cell) =>
-        cell
-          .trim()
-          .replace(/^"(.*)"$/, '$1')
-          .trim(),
-      );
+      const names = (isTextTable ? splitCells(line, isFramed) : cells).map(cellName);
       const columns = columnsOf(names);
       if (!has(columns, 'key') || !(has(columns, 'value') || columns.includes('json'))) continue;
-      const above = lines
-        .slice(0, i)
-        .findIndex((other) => !PREAMBLE_LINE.test(other) && !(isTextTable && isBorderLine(other)));
+      const hasText = (other: string): boolean => !PREAMBLE_LINE.test(other) && !(isTextTable && isBorderLine(other));
+      // A title has fewer cells than a row, or else is set apart by an empty row.
+      const isRow = (other: string, at: number): boolean =>
+        !/^\s*#/.test(other) &&
+        other
+          .replace(/"[^"]*"/g, 'text')
+          .split(delimiter)
+          .filter((cell) => cell.trim() !== '').length > 1 &&
+        lines.slice(at, i).every((each) => !/^[\s,;|"]*$/.test(each));
+      const above = lines.slice(0, i).findIndex((other, at) => hasText(other) && isRow(other, at));
       if (above !== -1) {
         const found = names.filter((_, at) => /^(?:key|value|json)/.test(columns[at] ?? ''));
         const what = `the columns ${found.join(' and ')} are named in line ${i + 1}`;
         throw new RecordError(`${what}; remove line ${above + 1}${i > above + 1 ? ` to ${i}` : ''} above it`);
       }
       checkNames(names, columns);
-      return { line: i + 1, delimiter, isPadded, isTextTable, isFramed, columns, names };
+      const [titles, isQuoted] = [lines.slice(0, i).filter(hasText), line.includes('"')];
+      return { line: i + 1, delimiter, isPadded, isTextTable, isFramed, isQuoted, titles, columns, names };
     }
   }
   return undefined;
 }
 
-/**
- * A `field` column between key and value denotes hash fields, in HSET's argument order. In any other position it has no
- * special meaning.
- */
+/** Returns the name in a cell of a header. `trim` also removes the byte-order mark of a file that was appended. */
+export function cellName(cell: string): string {
+  return cell
+    .trim()
+    .replace(/^"(.*)"$/, '$1')
+    .trim();
+}
+
 function columnsOf(names: readonly string[]): (Column | undefined)[] {
   const columns: (Column | undefined)[] = names.map(fieldOf);
   const document = documentNameIn(names);
   if (document !== undefined) return columns.with(names.indexOf(document), 'json');
   const field = names.findIndex((name) => /^(?:hash[ _-]?)?field$/i.test(name));
-  const isBetween = columns.indexOf('key') < field && field < columns.indexOf('value');
-  return isBetween && columns.includes('key') ? columns.with(field, 'field') : columns;
+  return field === -1 ? columns : columns.with(field, 'field');
 }
 
 function has(columns: readonly (Column | undefined)[], name: 'key' | 'value'): boolean {

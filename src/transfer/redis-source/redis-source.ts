@@ -80,7 +80,7 @@ export class RedisSource {
 
   /** Adds what the user was not allowed to list to the omissions. Reading the keys does not need those permissions. */
   reportHidden(): void {
-    for (const [kind, reason] of this.primaries.hidden) this.leftOut.addTolerated(kind, Buffer.from('unknown'), reason);
+    for (const [kind, reason] of this.primaries.hidden) this.leftOut.add(kind, Buffer.from('unknown'), reason);
   }
 
   close(): void {

@@ -77,7 +77,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
       const position = reader.offset;
       for (const entry of entries) {
         if (entry.type === 'library') libraries.push(entry.code);
-        if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+        if (entry.type === 'metadata') leftOut.add(entry.omission, entry.name, entry.description);
         if (entry.type !== 'key') continue;
         const decoding = recordOf(entry, options);
         const first = decoding.next();
@@ -127,9 +127,9 @@ export async function loadLibraries(
     await replayer.apply(codes.map((code) => ({ args: [...command, code], endOffset: 0 })));
   } catch (error) {
     if (!(error instanceof DcacheError && (error.code === 'UNREACHABLE' || error.code === 'NOT_ALLOWED'))) throw error;
-    // The keys of `kv load` need neither the Redis port nor this permission.
+    // The keys need neither the Redis port nor this permission.
     for (const code of codes)
-      leftOut.addTolerated('function', Buffer.from(/name=(\S+)/.exec(String(code))?.[1] ?? ''), error.message);
+      leftOut.add('function', Buffer.from(/name=(\S+)/.exec(String(code))?.[1] ?? ''), error.message);
   } finally {
     replayer?.close();
   }
@@ -149,7 +149,7 @@ export function storableOf(
   if (database >= DATABASES) return void leftOut.add('database', name, `the cluster has no database ${database}`);
   if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
   if (value === 'ReJSON-RL') return void leftOut.add('type', name, 'dcache reads documents only in encodings 2 to 4');
-  if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
+  if (typeof value === 'string') return void leftOut.add('type', name, `it has the module type ${value}`);
   if (name.length === 0) return void leftOut.addRefused(name, 'the key is empty');
   return { key: asBuffer(keyIn(database, name)), value };
 }

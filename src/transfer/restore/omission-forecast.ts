@@ -19,7 +19,7 @@ export class OmissionForecast {
   /** Throws if the entry would be loaded, and is corrupt. */
   onEntry(entry: RdbEntry): void {
     const { leftOut } = this;
-    if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+    if (entry.type === 'metadata') leftOut.add(entry.omission, entry.name, entry.description);
     if (entry.type !== 'key') return;
     const isDecoded = finished(recordOf(entry, { leftOut }))?.large === undefined;
     if (isDecoded || typeof entry.value === 'string') return;

@@ -59,3 +59,20 @@ test.each([
 ])('the obsolete encoding %j is refused with its cause', async (entry, cause) => {
   await expect(entriesOf(rdbOf([entry]))).rejects.toThrow(cause);
 });
+
+test('the data that other servers keep in AUX fields is reported', async () => {
+  const text = (value: string): string => String.fromCharCode(value.length) + value;
+  const aux = (name: string, value = '1'): string => `\xfa${text(name)}${text(value)}`;
+  const memberTtl = aux('keydb-subexpire-key', 'm') + aux('keydb-subexpire-when');
+  const set = (name: string): string => `${aux('mvcc-tstamp')}\x02${text(name)}\x01${text('m')}`;
+  const head = [aux('vendor-version'), aux('search-index'), '\xfe\x00'];
+  const entries = await entriesOf(
+    rdbOf([...head, set('a'), memberTtl, memberTtl, set('b'), aux('other'), set('c'), memberTtl]),
+  );
+  expect(entries.filter((entry) => 'omission' in entry)).toMatchObject([
+    { omission: 'metadata', name: Buffer.from('search-index') },
+    { omission: 'field-expiry', name: Buffer.from('a') },
+    { omission: 'metadata', name: Buffer.from('other') },
+    { omission: 'field-expiry', name: Buffer.from('c') },
+  ]);
+});

@@ -47,7 +47,6 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
     'key,field,value,ttl\ncart:7,apples,2,1h\ncart:7,pears,1,\ncart:8,apples,5,\n',
     ['cart:7={apples: 2, pears: 1} for 3600000 ms', 'cart:8={apples: 5}'],
   ],
-  ['another column of that name', 'a.csv', 'key,value,field\na,1,x\n', ['a=1', '- columns that are not loaded: field']],
   ['a total', 'a.csv', 'key,value\na,1\nTotal,1\n', ['a=1', 'Total=1', '- the last row looks like a total, and was loaded as a key (line 3); if it is one, delete that key']], // prettier-ignore
   ['a key named total', 'a.csv', 'key,value\na,1\ntotal,1\nb,2\n', ['a=1', 'total=1', 'b=2']], // prettier-ignore
   ['NULL of mysql', 'a.tsv', 'key\tvalue\na\tNULL\n', ['a=NULL', '- the value NULL was loaded as the literal text (line 2)']], // prettier-ignore

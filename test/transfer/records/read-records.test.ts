@@ -166,7 +166,7 @@ test('redis-dump lines are read, and unsupported entries are counted', async () 
   ];
   expect(await shown(lines.join('\n'))).toEqual(['fruit=cherry', 'cart={apple: 2}', 'dessert=flan for 60000 ms']);
   expect((await read(lines.join('\n'))).notes).toEqual([
-    '1 list skipped: only strings and hashes are loaded from such a file',
+    '1 list skipped: only strings, hashes and JSON documents are loaded from such a file',
   ]);
 });
 
@@ -200,7 +200,6 @@ test.each<[RecordFormat, string, string]>([
   ['jsonl', '{"key": "a", "value": "1"}\n[]', 'file, line 2: this is not a JSON object'],
   ['jsonl', '\n\n{"value": "1"}', 'line 3: it has no key'],
   ['jsonl', '{"key": "a"}', 'line 1: it has no value'],
-  ['jsonl', '{"key": "", "value": "1"}', 'line 1: the key is empty'],
   ['jsonl', '{"key": 7, "value": "1"}', 'key is a number, not a string; put it in quotes, like "key": "7"'],
   [
     'jsonl',
@@ -220,17 +219,13 @@ test.each<[RecordFormat, string, string]>([
   ['jsonl', '[{"key": "a", "value": "1"},\n{"key": "b", "val', 'line 2: the file is truncated'],
   ['jsonl', '[{"key": "a", "value": "1"},\n', 'the ] of its array is missing'],
   ['csv', 'fruit,cherry', 'line 1: the first row is fruit,cherry. It must name the columns'],
-  [
-    'csv',
-    'Export of May,\n,\nkey,value\na,b',
-    'the columns key and value are named in line 3; remove line 1 to 2 above it',
-  ],
-  ['csv', 'My export\nkey,json\na,[1]', 'the columns key and json are named in line 2; remove line 1 above it'],
-  ['csv', 'My export\nKey,ttlMs,valueBase64\na,1,YQ==', 'the columns Key and valueBase64 are named in line 2'],
+  ['csv', 'x,1\ny,2\nkey,value\na,b', 'the columns key and value are named in line 3; remove line 1 to 2 above it'],
+  ['csv', 'x,1\nkey,json\na,[1]', 'the columns key and json are named in line 2; remove line 1 above it'],
+  ['csv', 'x,1,eA==\nKey,ttlMs,valueBase64\na,1,YQ==', 'the columns Key and valueBase64 are named in line 2'],
   ['csv', 'key,value,Key\na,b,c', 'there are two columns key'],
   ['csv', 'key,value\na,b\nc', 'line 3: it has 1 fields, the first row has 2'],
   ['csv', 'key,value\na,b,c', 'line 2: it has 3 fields, the first row has 2'],
-  ['csv', 'key,value\n,b', 'line 2: the key is empty'],
+  ['csv', 'key,field,value\na,f,1\n,g,2', 'line 3: the key is empty'],
   ['csv', 'key,value\na,"b"c', 'line 2: unexpected text after the closing quote'],
   ['csv', 'key,value\na,"b\n\n', 'line 2: a quote is opened here and never closed'],
 ])('%s %j is refused: %s', async (format, text, message) => {

@@ -1,7 +1,7 @@
 /** Reads record files as `kv load` does. */
 import { Readable } from 'node:stream';
 import type { RecordFormat } from '../../../src/transfer/records/fields.js';
-import { formatByName, readRecords } from '../../../src/transfer/records/read-records.js';
+import { readRecords } from '../../../src/transfer/records/read-records.js';
 import type { KvRecord } from '../../../src/transfer/records/record.js';
 
 interface Read {
@@ -22,7 +22,7 @@ export async function read(
   const notes: string[] = [];
   const source = {
     name: name === '-' ? 'stdin' : name,
-    format: format ?? formatByName(name),
+    format,
     encoding,
     stream: Readable.from(pieces),
     onNote: (note: string) => notes.push(note),

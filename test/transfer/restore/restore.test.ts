@@ -205,8 +205,8 @@ test('omissions are named, and fail unless they are allowed', async () => {
   });
   await expectExit(0, ['restore', file, '--merge', '--allow', 'type,database']);
   await expectExit(6, ['kv', 'load', file]);
-  await expectExit(0, ['kv', 'load', file, '--allow', 'database']);
-  await expectExit(6, ['kv', 'load', file, '--allow', 'database', '--strict']);
+  await expectExit(6, ['kv', 'load', file, '--allow', 'database']);
+  await expectExit(0, ['kv', 'load', file, '--allow', 'type,database']);
 });
 
 test('an AOF is replayed without expiry, and its unfinished transaction is dropped only on request', async () => {
@@ -423,7 +423,7 @@ test('keys that are evicted meanwhile are counted and named, and fail unless tha
   expect(count).toBeLessThanOrEqual(keys - (await target.dbsize()));
   expect(await target.exists(named.map(({ key }) => key))).toBe(0);
   await target.flushall();
-  expect(await expectExit(0, ['kv', 'load', '-', '--strict', '--allow', 'eviction'], input())).toContain('(eviction)');
+  expect(await expectExit(0, ['kv', 'load', '-', '--allow', 'eviction'], input())).toContain('(eviction)');
 });
 
 test('a bulk set may span the slots of one partition, and has no effect if it spans partitions', async () => {

@@ -2,13 +2,16 @@ import { Flags } from '@oclif/core';
 import { withClient } from '../../../admin/with-client.js';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { OmissionReport } from '../../../base/omission-report.js';
 import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { allowFlag } from '../../flags/allow-flag.js';
 import { DB_RANGE, patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { OutputFile } from '../../output/output-file.js';
 import { startProgress } from '../../output/progress.js';
+import { listLibraries } from '../../../transfer/backup/list-libraries.js';
 import { writeJsonLine } from '../../../transfer/records/record.js';
 import { dumpMarks } from '../../../transfer/records/trailer.js';
 
@@ -19,9 +22,10 @@ const RECORD_END = '}\n';
 export default class KvDump extends BaseCommand {
   static override summary = 'Export keys and values as JSON lines';
   static override description =
-    '`kv load` imports the output. Keys in the Redis databases 1 to 15 are included, with a `db` field. The ' +
+    '`kv load` imports the output. Keys in the Redis databases 1 to 15 are included, with a `db` field, and so are ' +
+    'function libraries, unless the dump is limited to a prefix or a database. The ' +
     'dump is not a point-in-time snapshot: a key that is written or deleted during the dump may or may not ' +
-    'be included. `kv load` fails for an interrupted dump, and reports missing lines.';
+    'be included. `kv load` fails for a dump that is interrupted or lacks lines.';
   static override examples = [
     '<%= config.bin %> kv dump > all.jsonl',
     '<%= config.bin %> kv dump user: --output users.jsonl',
@@ -35,6 +39,7 @@ export default class KvDump extends BaseCommand {
       description: 'write to this file instead of stdout; it is replaced only if the dump succeeds',
       env: 'DCACHE_OUTPUT',
     }),
+    ...allowFlag,
   };
 
   async run(): Promise<object> {
@@ -46,15 +51,20 @@ export default class KvDump extends BaseCommand {
       );
     }
     const file = flags.output === undefined ? undefined : new OutputFile(flags.output);
+    const omissions = new OmissionReport();
+    const isWhole = (args.prefix ?? flags.db) === undefined;
     try {
       const dumped = await withClient(flags, async (client) => {
-        const isCounted = (args.prefix ?? flags.db) === undefined && flags.output !== undefined;
+        const isCounted = isWhole && flags.output !== undefined;
         const total = isCounted ? (await countDatabases(client)).reduce((sum, count) => sum + count, 0) : undefined;
         const progress = await startProgress(total, !this.jsonEnabled());
         try {
           const prefix = Buffer.from(args.prefix === undefined ? '' : parseKeyArgument(args.prefix));
-          return await dump(scanDatabases(client, prefix, flags.db), file, (count) =>
-            progress.update(count, `${count} keys`),
+          return await dump(
+            scanDatabases(client, prefix, flags.db),
+            file,
+            (count) => progress.update(count, `${count} keys`),
+            isWhole ? () => listLibraries(flags, omissions) : undefined,
           );
         } finally {
           progress.stop();
@@ -71,6 +81,8 @@ export default class KvDump extends BaseCommand {
       if (file?.isStdout === false) this.log(`${dumped} ${dumped === 1 ? 'key' : 'keys'} written to ${flags.output}`);
       const hint = patternHint(args.prefix);
       if (dumped === 0 && hint !== undefined) this.logToStderr(hint);
+      for (const line of omissions.lines()) this.logToStderr(line);
+      omissions.check(flags.allow, true, { dumped });
       return { dumped };
     } finally {
       file?.close();
@@ -86,14 +98,15 @@ export async function dump(
   items: AsyncIterable<ItemOrHash>,
   file: Pick<OutputFile, 'write'> | undefined,
   onProgress: (count: number) => void,
+  readLibraries?: () => Promise<readonly Uint8Array[]>,
 ): Promise<number> {
   const write = (text: string): Promise<void> | void => (file === undefined ? writeStdout(text) : file.write(text));
   let count = 0;
   let lines = '';
   // An item is held back until it is known whether it is the last.
   let held: ItemOrHash | undefined;
-  const heldLine = (isLast: boolean): string =>
-    held === undefined ? '' : writeJsonLine(held, held.readAtMs ?? Date.now(), dumpMarks(count, isLast));
+  const heldLine = (isLast: boolean, libraries?: readonly Uint8Array[]): string =>
+    held === undefined ? '' : writeJsonLine(held, held.readAtMs ?? Date.now(), dumpMarks(count, isLast, libraries));
   for await (const item of items) {
     lines += heldLine(false);
     held = item;
@@ -105,6 +118,8 @@ export async function dump(
     if (file === undefined && isStdoutClosed()) return count;
     onProgress(count);
   }
-  await write(lines + heldLine(true));
+  const libraries = (await readLibraries?.()) ?? [];
+  if (count === 0 && libraries.length > 0) lines = `${JSON.stringify(dumpMarks(0, true, libraries))}\n`;
+  await write(lines + heldLine(true, libraries));
   return count;
 }

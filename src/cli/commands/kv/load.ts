@@ -7,13 +7,13 @@ import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
 import { encodingNamed } from '../../../transfer/records/source-text.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';
-import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
+import { DB_RANGE, ttlOf } from '../../flags/kv-flags.js';
 import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
 import type { ProgressUnit } from '../../../base/progress-bar.js';
 import { fetchReport } from '../../../admin/report-source.js';
-import { FORMATS, type RecordFormat, type OnNote } from '../../../transfer/records/fields.js';
+import { FORMATS, type OnNote } from '../../../transfer/records/fields.js';
 import { ImportPacer } from '../../../transfer/records/import-pacer.js';
-import { formatByName, readBatches } from '../../../transfer/records/read-records.js';
+import { readBatches, type RecordSource } from '../../../transfer/records/read-records.js';
 import type { RecordBatch } from '../../../transfer/records/record.js';
 import { setRecords } from '../../../transfer/records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../../transfer/redis-source/address.js';
@@ -43,8 +43,8 @@ export default class KvLoad extends BaseCommand {
     'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
     'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
     'import may or may not be copied.\n\nIf data is left out or changed, the exit code is 6 ' +
-    'unless --allow names the kind. Other types, keys over a limit, NULL values, unknown columns and the missing ' +
-    'lines of a dump are only reported, unless --strict is given.';
+    'unless --allow names the kind. Unknown columns, and rows without a key or a value, are only reported, unless ' +
+    '--strict is given.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',
@@ -60,14 +60,18 @@ export default class KvLoad extends BaseCommand {
   static override strict = false;
   static override flags = {
     ...connectionFlags,
-    ...ttlFlag,
+    ttl: Flags.string({
+      description: 'TTL of the keys that have none in the source, like 500ms, 30s, 12h or 7d',
+      env: 'DCACHE_TTL',
+      helpValue: 'TIME',
+    }),
     db: Flags.integer({
       ...DB_RANGE,
       description: 'load the keys, which must come from one database, into this one; not for RDB and AOF files',
     }),
     format: Flags.option({
       options: FORMATS,
-      description: 'file format; detected if omitted',
+      description: 'file format, detected if omitted; in a table, quotes belong to the values',
       env: 'DCACHE_FORMAT',
     })(),
     encoding: Flags.string({
@@ -75,7 +79,7 @@ export default class KvLoad extends BaseCommand {
       env: 'DCACHE_ENCODING',
       helpValue: 'NAME',
     }),
-    strict: Flags.boolean({ description: 'fail for every omission or eviction that --allow does not name' }),
+    strict: Flags.boolean({ description: 'also fail for unknown columns, and for rows without a key or a value' }),
     ...tempDirFlag,
     ...allowFlag,
   };
@@ -93,6 +97,8 @@ export default class KvLoad extends BaseCommand {
       sum.expired += expired;
       sum.commands += commands;
     };
+    let reportEvictions: Promise<EvictionReporter | undefined> | undefined;
+    const beforeWrite = (): Promise<unknown> => (reportEvictions ??= tryWatchEvictions(flags, notes));
     const load = async (
       batches: AsyncIterable<RecordBatch>,
       total: number | undefined,
@@ -103,12 +109,13 @@ export default class KvLoad extends BaseCommand {
       const moved = flags.db === undefined ? batches : intoDatabase(flags.db, batches);
       add(await withClient(flags, (client) => setRecords(client, moved, progress, { host, ttlMs, pacer })));
     };
-    const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
-      await reportEvictions?.(omissions);
+      await (
+        await reportEvictions
+      )?.(omissions);
       const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
       for (const line of omissions.lines()) this.log(line);
-      omissions.check(flags.allow, !flags.strict, result);
+      omissions.check(flags.allow, false, result);
       return isRedisSource || flags.strict ? { ...result, ...omissions.toJSON() } : result;
     };
     const url = sources.find(isUrl);
@@ -117,8 +124,10 @@ export default class KvLoad extends BaseCommand {
       const leftOut = new OmissionReport();
       const onNote: OnNote = (note, omission, isTolerated = false) => {
         notes.push(note);
-        if (omission !== undefined) leftOut.mark(omission, isTolerated);
+        if (omission !== undefined && (flags.strict || !isTolerated)) leftOut.mark(omission, false);
       };
+      const libraries: Buffer[] = [];
+      const onLibrary = (code: Buffer): void => void libraries.push(code);
       const options = {
         connection: flags,
         mode: 'merge',
@@ -133,9 +142,15 @@ export default class KvLoad extends BaseCommand {
         if (input.isRedisSource && flags.db !== undefined)
           throw new DcacheError('INVALID_ARGUMENT', 'the keys of RDB and AOF files keep their databases; omit --db');
         isRedisSource ||= input.isRedisSource;
+        await beforeWrite();
         if (input.isRedisSource) add(await restoreFiles(input, options));
         else
-          await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files), 'bytes');
+          await load(
+            batchesOf(input.files, { format: flags.format, encoding, onLibrary }, onNote),
+            sizeOf(input.files),
+            'bytes',
+          );
+        await loadLibraries(libraries.splice(0), options);
       }
       return finish(leftOut, isRedisSource);
     }
@@ -145,6 +160,7 @@ export default class KvLoad extends BaseCommand {
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
     const source = await openRedisSource(address, flags);
     try {
+      await beforeWrite();
       await load(source.batches(scratchOf(flags)), source.count(), 'keys');
       await loadLibraries([...(await source.primaries.libraries()).values()], {
         connection: flags,
@@ -164,6 +180,22 @@ export default class KvLoad extends BaseCommand {
     this.log(`${counted(loaded, 'key', 'keys')} set${replayed} in ${seconds.toFixed(1)} s`);
     for (const note of notes) this.logToStderr(note);
     return { loaded, seconds, ...(commands > 0 && { commands }), ...(notes.length > 0 && { notes }) };
+  }
+}
+
+type EvictionReporter = Awaited<ReturnType<typeof watchEvictions>>;
+
+/** A user who may write keys need not be allowed to read the nodes' counters, unless the load is strict. */
+async function tryWatchEvictions(
+  flags: Connection & { readonly strict: boolean },
+  notes: string[],
+): Promise<EvictionReporter | undefined> {
+  try {
+    return await watchEvictions(flags);
+  } catch (error) {
+    if (flags.strict || !(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+    notes.push(`evictions were not checked: ${error.message}`);
+    return undefined;
   }
 }
 
@@ -195,16 +227,16 @@ function joinTextFiles(inputs: readonly Input[]): readonly Input[] {
 /** Reads the files in sequence and yields their records in batches. */
 async function* batchesOf(
   files: readonly InputFile[],
-  options: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
+  options: Pick<RecordSource, 'format' | 'encoding' | 'onLibrary'>,
   onNote: OnNote,
 ): AsyncGenerator<RecordBatch, void, undefined> {
   let before = 0;
   for (const file of files) {
     const { name, size = 0 } = file;
-    const source = { name, format: options.format ?? formatByName(name), stream: file.open() };
+    const source = { ...options, name, stream: file.open() };
     const inFile: OnNote = (note, ...omission) =>
       onNote(files.length === 1 || note.startsWith(name) ? note : `${name}: ${note}`, ...omission);
-    for await (const { records, position } of readBatches({ ...source, encoding: options.encoding, onNote: inFile })) {
+    for await (const { records, position } of readBatches({ ...source, onNote: inFile })) {
       yield { records, position: before + position };
     }
     before += size;
