@@ -405,7 +405,8 @@ export class Requester {
   }
 
   private noteFailure(work: Work, { code }: DcacheError, isFinal: boolean): void {
-    if (work.signal?.aborted === true) return;
+    // The queues of this client can be overloaded too, so that proves nothing.
+    if (work.signal?.aborted === true || code === 'OVERLOADED') return;
     // A node that refuses the request itself has answered it.
     if (!NOT_SERVED.includes(code)) this.availability.reset();
     else if (this.availability.onFailure(work, isFinal, nowMs())) this.onOutage();

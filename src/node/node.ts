@@ -2,6 +2,7 @@
  * Starts and stops the components of a node (node-parts.ts) in order. The main thread runs the client port, the
  * data plane (raft or ecc) and the HTTP port. The control thread runs Raft, its log and the control port.
  */
+import { inspect } from 'node:util';
 import { beatMs } from '../actors/control/main-watchdog.js';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
@@ -116,6 +117,16 @@ export class Node {
   get notReady(): string | undefined {
     const { logHealth, health, dataPlane } = this.parts;
     return logHealth.problem ?? health.exclusion ?? dataPlane.notReady ?? this.notServing;
+  }
+
+  /** Describes the node to an application's logger, without its keys, secrets and values. */
+  toJSON(): { readonly nodeId: string } {
+    return { nodeId: this.config.nodeId };
+  }
+
+  /** @internal */
+  [inspect.custom](): string {
+    return `Node ${inspect(this.toJSON())}`;
   }
 
   /**

@@ -116,7 +116,7 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
       }
     }
     if (keyless > 0)
-      onNote(`${counted(keyless, 'record was', 'records were')} skipped: the key is empty`, 'limit', true);
+      onNote(`${counted(keyless, 'record was', 'records were')} skipped: the key is empty`, 'limit', count > 0);
     if (count === 0) onNote(`${name} has no keys`);
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;

@@ -7,7 +7,7 @@ import { tableRows } from './drawn-table.js';
 import { locate, RecordError, type OnNote, type RecordFormat } from './fields.js';
 import { type Fields, type KvRecord, recordOf, recordOfJson, withFields } from './record.js';
 import type { Header } from './table-header.js';
-import { dataRows, shownLine } from './table-margins.js';
+import { dataRows, shownLine, TOTAL_LABEL } from './table-margins.js';
 
 /**
  * @param name The file name, for messages.
@@ -132,7 +132,6 @@ const TOTAL: Ambiguity = {
   what: 'the last row looks like a total, and was loaded as a key',
   advice: '; if it is one, delete that key',
 };
-const TOTAL_LABEL = /^\s*(?:(?:grand |sub)?totals?|sum|summe|gesamt)\s*:?\s*$/i;
 
 /** Counts values that may have been misinterpreted, and reports them after everything is loaded. */
 class Ambiguities {

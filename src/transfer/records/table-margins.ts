@@ -6,9 +6,10 @@ import { cellName, type Header } from './table-header.js';
 
 const MAX_FOOTER_ROWS = 20;
 const MAX_SHOWN = 60;
+export const TOTAL_LABEL = /^\s*(?:(?:grand |sub)?totals?|sum|summe|gesamt)\s*:?\s*$/i;
 const MARKUP = /^(?:#|--|\/\/|```|~~~)/;
 const FOOTER_WORDS =
-  /^(?:(?:generated|exported|created|printed|source|page|notes?|end of)[\s:]|\d+ (?:rows?|records?|keys?|entries)\b)/i;
+  /^(?:(?:generated|exported|created|printed|source|total|page|notes?|end of)[\s:]|\d+ (?:rows?|records?|keys?|entries)\b)/i;
 
 export function shownLine(text: string): string {
   return JSON.stringify(text.length > MAX_SHOWN ? `${text.slice(0, MAX_SHOWN)}...` : text);
@@ -77,6 +78,8 @@ function isHeaderAgain(name: string, { line, fields }: Row, { names, columns }: 
  */
 function mayBeFooter({ fields }: Row, { columns }: Header, isApart: boolean): boolean {
   const isShort = fields.length < columns.length;
+  // A total with a value may be a key like any other.
+  if (fields[columns.indexOf('value')] === '' && TOTAL_LABEL.test(fields[columns.indexOf('key')] ?? '')) return true;
   if (!isShort && !isApart) return false;
   const first = fields[0]?.trim() ?? '';
   if (!isShort) return FOOTER_WORDS.test(first) && first.includes(' ');

@@ -182,7 +182,7 @@ export const MUTATIONS = [
     scenario: 'a miss is used after its leader has missed a delete, and leads again',
     breaks: 'I14: a leader knows no misses of earlier terms',
     file: 'src/actors/raft-mode/write-path.ts',
-    find: 'if (term === this.noted.generation) return;',
+    find: 'if (term === this.noted.generation && versionOrigin === this.noted.origin) return;',
     put: 'if (term >= 0) return;',
   },
   {

@@ -16,6 +16,7 @@ describe('around a table', () => {
     ['a comment', '# from shop, eu\nkey,value\na,1\nb,2\n# done\n', '# done'],
     ['a footer', 'key,value\na,1\nb,2\n\nAll prices in euros\n', 'in euros'],
     ['a footer in a spreadsheet', 'key,value\na,1\nb,2\n,\nExported on Monday,\n', 'Monday'],
+    ['a total of another column', 'key,value,size\na,1,5\nb,2,5\nTotal,,10\n', 'Total'],
     ['Markdown fences', '```csv\nkey,value\na,1\nb,2\n```\n', '```'],
     ['a repeated header', 'key,value\na,1\n\uFEFF"Key","Value"\nb,2\n', 'line 3'],
     [
