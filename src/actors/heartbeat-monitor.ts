@@ -61,7 +61,6 @@ export interface HeartbeatMonitorDeps {
   readonly members: () => readonly NodeId[];
   readonly workers?: (() => WorkerLocations) | undefined;
   readonly suspects?: NodeObserverDeps['suspects'];
-  readonly versionOrigin?: NodeObserverDeps['versionOrigin'];
   /**
    * Returns whether the cluster is founded and this node has applied all committed entries, including one of this term.
    */
@@ -122,7 +121,6 @@ export class HeartbeatMonitor {
       members: deps.members,
       workers: deps.workers,
       suspects: deps.suspects,
-      versionOrigin: deps.versionOrigin,
       dictionaries: () => deps.dictionaries().list,
     });
     const shared = { monitor: this.observer, scheduler, map: deps.map, onRequest: () => this.maybePropose() };

@@ -1,7 +1,7 @@
 /** Describes how an operator's command reaches a cluster, and parses the values of its flags. */
 import { durationMs } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
-import { mayHoldLogin } from '../base/redact.js';
+import { mayHoldLogin } from '../base/address.js';
 import type { CredentialFlags } from './credentials.js';
 
 /** The parsed values of the connection flags. */

@@ -45,3 +45,8 @@ export function isLoopback(host: string): boolean {
 export function portOf(address: string): number {
   return parseAddress(address)?.port ?? 0;
 }
+
+/** Returns whether text that should be an address is a URL or has a login. No part of it may then be repeated. */
+export function mayHoldLogin(text: string): boolean {
+  return text.includes('@') || text.includes('://');
+}

@@ -2,6 +2,7 @@
  * This module reads what a ByteWriter wrote. The input is untrusted: every read is bounds-checked, and
  * {@link MalformedBytes} reports where decoding failed.
  */
+import type { ByteWriter } from './byte-writer.js';
 import { ITEMS_PER_SLICE, type Paced } from './paced.js';
 
 /**
@@ -105,6 +106,12 @@ export class ByteReader {
   skip(count: number): void {
     if (count > this.limit - this.position) throw this.tooShort(count);
     this.position += count;
+  }
+
+  /** Moves the next bytes to `target`, without a view if they are few. */
+  copyTo(target: ByteWriter, count: number): void {
+    this.skip(count);
+    target.range(this.bytes, this.position - count, count);
   }
 
   /** Returns an independent reader at the same position. */

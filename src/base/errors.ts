@@ -6,7 +6,6 @@
  * A request has one of three outcomes: done, definitely not done, or unknown. `outcome` says which of the last two an
  * error means for a write. A read has no effect and can be retried either way.
  */
-import { withoutLogins } from './redact.js';
 
 /** The gRPC status names; see https://grpc.io/docs/guides/status-codes/ */
 export type GrpcStatusName =
@@ -235,6 +234,14 @@ export const ERROR_CODES = Object.keys(ERRORS) as readonly ErrorCode[];
 
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(ERRORS, text);
+}
+
+/** The login of a URL. The examples in messages have the password `password`. */
+const LOGIN = /(\w:\/\/)(?![\w[\]]{0,8}:password@)\S{1,2048}@/g;
+
+/** Keeps passwords out of messages that repeat what a user has typed. */
+export function withoutLogins(text: string): string {
+  return text.includes('@') ? text.replace(LOGIN, '$1...@') : text;
 }
 
 /**

@@ -3,9 +3,8 @@
  */
 import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
-import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
+import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE, withoutLogins } from '../base/errors.js';
 import { DataOmitted } from '../base/omission-report.js';
-import { withoutLogins } from '../base/redact.js';
 import { standardWriter } from '../platform/system/line-writer.js';
 import { withConnectionFlags } from './hints/connection-hints.js';
 

@@ -35,7 +35,7 @@ import {
   type CheckedClientOptions,
   checkTimeout,
   checkClientOptions,
-  type ComputeContext,
+  type Compute,
   conditionOf,
   type DcacheClientOptions,
   type DeleteOptions,
@@ -490,17 +490,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @param options `timeoutMs` applies to each request. Without `computeTimeoutMs`, it also limits the wait for the
    *   `produce` of another caller or process, which then fails with DEADLINE_EXCEEDED.
    */
-  getOrSet(key: Key, produce: (context: ComputeContext) => V | Promise<V>, options?: GetOrSetOptions): Promise<V>;
-  getOrSet<T>(
-    key: Key,
-    produce: (context: ComputeContext) => Typed<Json, T> | Promise<Typed<Json, T>>,
-    options?: GetOrSetOptions,
-  ): Promise<T>;
-  async getOrSet(
-    key: Key,
-    produce: (context: ComputeContext) => V | Promise<V>,
-    options: GetOrSetOptions = {},
-  ): Promise<V> {
+  getOrSet(key: Key, produce: Compute<V>, options?: GetOrSetOptions): Promise<V>;
+  getOrSet<T>(key: Key, produce: Compute<Typed<Json, T>>, options?: GetOrSetOptions): Promise<T>;
+  async getOrSet(key: Key, produce: Compute<V>, options: GetOrSetOptions = {}): Promise<V> {
     checkCallOptions('getOrSet', options);
     const { staleMs = 0, computeOnce = this.options.computeOnce, timeoutMs } = options;
     const lifetime = withStaleTime(this.keyspace.lifetimeOf(options), staleMs);

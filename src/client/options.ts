@@ -1,9 +1,8 @@
 /** Defines the options of the client library, and validates and converts them into requests. */
 import { parseBytes } from '../base/amounts.js';
-import { parseAddress } from '../base/address.js';
+import { mayHoldLogin, parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { mayHoldLogin } from '../base/redact.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
 import {
   type RequestOf,
@@ -86,6 +85,9 @@ export interface ComputeContext {
    */
   readonly signal: AbortSignal;
 }
+
+/** The function gets one argument. As a rest parameter, it lets wrappers and mocks declare the function without any. */
+export type Compute<V> = (...context: ComputeContext[]) => V | Promise<V>;
 
 export interface GetOrSetOptions extends Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'> {
   /** Lets one process compute a missing value, while the others that have this option wait for it. */

@@ -1,6 +1,8 @@
 /** Tests which results of getOrSet are stored across bulk invalidations and the loss of a node (I14). */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { FEATURE_VERSIONS } from '../../src/base/features.js';
 import { DcacheClient } from '../../src/client/client.js';
+import { versionOriginOf } from '../../src/core/cluster/version-origin.js';
 import { beginComputation } from '../support/computations.js';
 import { isRedundant, ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -62,6 +64,12 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
       expect(await first.mget(keys)).toEqual(keys.map(() => 'fresh'));
       await first.mdel(keys);
     }
+  });
+
+  test("the versions of every partition begin after the cluster's origin", async () => {
+    const origin = versionOriginOf((await cluster.untilServing()).clusterId, FEATURE_VERSIONS.versionOrigins);
+    const versions = await first.mset(keysOf('v:').map((key) => [key, '']));
+    expect(versions.filter((version) => version <= origin || version > origin + 1_000_000)).toEqual([]);
   });
 
   test('invalidations of other keys, and plain scans, reject nothing', async () => {

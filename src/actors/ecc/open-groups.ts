@@ -7,6 +7,7 @@ import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
 import { type ClusterMap, restartGraceMs } from '../../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
+import { versionOriginOf } from '../../core/cluster/version-origin.js';
 import { FoldQueue } from '../../core/replication/fold-queue.js';
 import type { ImageHistory } from '../../core/replication/image-history.js';
 import { NodeMemory } from '../../core/replication/memory/node-memory.js';
@@ -78,7 +79,14 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
     onReportDue: () => parts.report(),
-    spec: { self, clusterId, memory, compressor: compression.compressor, pace },
+    spec: {
+      self,
+      clusterId,
+      versionOrigin: versionOriginOf(clusterId, parts.currentView?.foundingVersion),
+      memory,
+      compressor: compression.compressor,
+      pace,
+    },
     compress: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
     diskProblem: () => checkpoints?.refusal,

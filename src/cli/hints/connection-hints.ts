@@ -1,6 +1,6 @@
 /** Adds the current command's connection flags to suggested commands, so that they reach the same cluster. */
 import { resolve } from 'node:path';
-import { mayHoldLogin } from '../../base/redact.js';
+import { mayHoldLogin } from '../../base/address.js';
 import { quoted } from '../../base/shell-words.js';
 import { withConnectionArgs } from '../../service/reports/status/typed-commands.js';
 import { credentialFlags } from '../flags/credentials.js';

@@ -16,6 +16,8 @@ export interface GroupRolesDeps {
   readonly k: number;
   readonly m: number;
   readonly hash: KeyHash;
+  /** See cluster/version-origin.ts. Defaults to 0. */
+  readonly versionOrigin?: number | undefined;
   /** The codec for (k, m). */
   readonly codec: ErasureCodec;
   /** The node's queue for that code. Without it, all folds run inline. */

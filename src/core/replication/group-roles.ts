@@ -467,6 +467,7 @@ export class GroupRoles {
       learners: learnersOf(group, k, position),
       versionFloor: group.versionFloor,
       undone: group.undone,
+      versionOrigin: this.deps.versionOrigin,
       hasFormerMembers: group.former !== undefined,
       hasUnsyncedNodes: this.hasUnsyncedNodes,
       movedBelow: movedBelowIn(group, position),

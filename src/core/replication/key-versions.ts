@@ -17,10 +17,13 @@ export class KeyVersions {
   /** See `Group.undone`. */
   undone = 0;
   private readonly state: PartitionState;
+  private readonly origin: number;
   /** The index of the last change in each bucket, or 0 if there has been none since this node became primary. */
   private readonly indexes = new Float64Array(TAG_BUCKETS);
 
-  constructor(state: PartitionState) {
+  /** @param origin See cluster/version-origin.ts. */
+  constructor(state: PartitionState, origin = 0) {
+    this.origin = origin;
     this.state = state;
   }
 
@@ -61,7 +64,7 @@ export class KeyVersions {
 
   /** Returns the version of the values in the entry at `index`. */
   versionAt(index: number): number {
-    return index + this.undone * UNDONE_VERSIONS;
+    return this.origin + index + this.undone * UNDONE_VERSIONS;
   }
 
   /** Returns the index that a reply about this tag must wait for (I7), or 0 if all its changes are committed. */

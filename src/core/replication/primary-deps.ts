@@ -18,6 +18,8 @@ export interface PartitionConfiguration {
   readonly versionFloor: number;
   /** See `Group.undone`. Defaults to 0. */
   readonly undone?: number | undefined;
+  /** The cluster's origin of versions, which never changes. Defaults to 0. */
+  readonly versionOrigin?: number | undefined;
   /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
   /** Whether a holder of the group is out of sync, or a newcomer is joining it. */

@@ -85,7 +85,7 @@ export class Primary {
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
-    this.versions = new KeyVersions(state);
+    this.versions = new KeyVersions(state, configuration.versionOrigin);
     this.versions.undone = configuration.undone ?? 0;
     this.peers = new PeerSet(deps);
     this.releases = new ReleaseQueue(state.store);

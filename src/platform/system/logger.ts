@@ -6,7 +6,7 @@
 import { isatty } from 'node:tty';
 import { pino, type Logger as PinoLogger } from 'pino';
 import type { AnyLogFields, LogFields, LogLevel, Logger } from '../../base/log.js';
-import { withoutLogins } from '../../base/redact.js';
+import { withoutLogins } from '../../base/errors.js';
 import { LineWriter, standardWriter } from './line-writer.js';
 
 export const LOG_FORMATS = ['auto', 'json', 'pretty'] as const;

@@ -57,6 +57,7 @@ export async function whatJsonCanSay(): Promise<void> {
 export async function whatComesBack(): Promise<(User | undefined)[]> {
   const computed: User[] = await cache.getOrSet('users', () => [user]);
   const later: Report = await cache.getOrSet('report', async () => Promise.resolve(report), { ttlMs: 1000 });
+  await cache.getOrSet('users', ({ signal }) => (signal.aborted ? [] : [user]));
   const named = await cache.get<User>('user');
   const cast = (await cache.get('user')) as User;
   const declared: Report | undefined = await cache.get('report');

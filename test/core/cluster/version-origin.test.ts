@@ -1,13 +1,9 @@
 import { expect, test } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../src/base/features.js';
-import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command.js';
-import { EMPTY_MAP, UNDONE_VERSIONS } from '../../../src/core/cluster/map/cluster-map.js';
-import { decodeMapCommand, encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
 import { versionOriginOf } from '../../../src/core/cluster/version-origin.js';
 import { NotedMisses } from '../../../src/core/store/noted-misses.js';
 import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { newestStore } from '../../support/newest-formats.js';
-import { incarnations } from './some-maps.js';
 
 const IDS = Array.from({ length: 100 }, (_, i) => i.toString(16).padStart(32, '0'));
 const ORIGINS = IDS.map((id) => versionOriginOf(id, FEATURE_VERSIONS.versionOrigins));
@@ -15,9 +11,9 @@ const [ONE = 0, OTHER = 0] = ORIGINS;
 const key = Buffer.from('k');
 const SET = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
 
-test('clusters have different origins, which leave most of 48 bits, and older ones keep 0', () => {
+test('clusters have different origins, which are small integers, and older ones keep 0', () => {
   expect(new Set(ORIGINS).size).toBe(IDS.length);
-  expect(Math.max(...ORIGINS)).toBeLessThan(2 ** 47);
+  expect(Math.max(...ORIGINS)).toBeLessThan(2 ** 30);
   expect([versionOriginOf(IDS[0]), versionOriginOf(IDS[0], FEATURE_VERSIONS.versionOrigins - 1)]).toEqual([0, 0]);
 });
 
@@ -25,15 +21,6 @@ test('the versions of raft mode begin after the origin', () => {
   const store = newestStore({});
   store.onFounded('cluster', ONE);
   expect(store.apply(SET)).toMatchObject({ version: ONE + 1 });
-});
-
-test('the groups of ecc mode are created with the origin', () => {
-  const members = incarnations(3);
-  const groups = [members.map(({ nodeId }) => nodeId)];
-  const entry = encodeMapCommand({ type: 'create-groups', k: 2, m: 1, groups, members, versionOrigin: ONE });
-  expect(applyMapCommand(EMPTY_MAP, decodeMapCommand(entry), 1).groups).toMatchObject([
-    { undone: ONE / UNDONE_VERSIONS },
-  ]);
 });
 
 test('the miss of one cluster does not hold in another', () => {

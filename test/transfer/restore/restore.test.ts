@@ -337,7 +337,9 @@ test('without a Redis port, an AOF deletes nothing, and functions are an omissio
   await expectExit(0, ['kv', 'get', 'old', ...at]);
   const file = fileOf(rdbOf(['\xf5\x0e#!lua name=lib']));
   expect(await expectExit(6, ['restore', file, '--merge', ...at])).toContain('--allow function');
-  await expectExit(0, ['kv', 'load', file, ...at]);
+  await expectExit(6, ['kv', 'load', file, ...at]);
+  await expectExit(0, ['kv', 'load', file, '--allow', 'function', ...at]);
+  await expectExit(0, ['kv', 'dump', ...at]);
 });
 
 test('a hash that is evicted between two of its writes is deleted, and fails the import', async () => {

@@ -23,7 +23,6 @@ import type { DataLosses } from './data-losses.js';
 import { HeartbeatSender } from './heartbeat-sender.js';
 import type { ReshapeRequests } from './reshape-requests.js';
 import { suspectsOfRegistry } from '../../../core/cluster/containment/suspect-copies.js';
-import { versionOriginOf } from '../../../core/cluster/version-origin.js';
 
 export interface EccControlDeps extends Pick<
   ControlDeps,
@@ -212,7 +211,6 @@ export class EccControl {
       members: () => state.members.list.map(({ nodeId }) => nodeId),
       workers: this.deps.workers,
       suspects: () => suspectsOfRegistry(state.members.registry),
-      versionOrigin: () => versionOriginOf(state.members.clusterId, state.members.foundingVersion),
       health: this.deps.health,
       isCaughtUp: () => {
         const { index } = this.applied;

@@ -94,10 +94,7 @@ function changeGroup(map: ClusterMap, { group: id }: { readonly group: number },
   return withoutDisturbedMigration(map, { ...map, groups: map.groups.with(map.groups.indexOf(group), changed) });
 }
 
-function createGroups(
-  map: ClusterMap,
-  { k, m, groups, members, versionOrigin = 0 }: CommandOf<'create-groups'>,
-): ClusterMap {
+function createGroups(map: ClusterMap, { k, m, groups, members }: CommandOf<'create-groups'>): ClusterMap {
   const isCreated = map.groups.length > 0;
   if (isCreated) return map;
   const isUnusable = groups.length === 0 || checkCode(k, m, k + m) !== undefined;
@@ -110,19 +107,9 @@ function createGroups(
   if (isIncomplete) return map;
   const hasDuplicateHolder = groups.some(hasDuplicates);
   if (hasDuplicateHolder) return map;
-  const undone = Math.floor(versionOrigin / UNDONE_VERSIONS);
   const created = groups.map((holders, id): Group => {
     const noLoss = { lossGeneration: 0, loss: 'none', logStarts: filled(k, 0), versionFloor: FLOOR_STEP } as const;
-    const blank: Group = {
-      id,
-      holders,
-      epoch: 0,
-      inSync: [],
-      joining: [],
-      acting: [],
-      ...noLoss,
-      ...(undone > 0 && { undone }),
-    };
+    const blank: Group = { id, holders, epoch: 0, inSync: [], joining: [], acting: [], ...noLoss };
     return reconfigure(blank, k, { inSync: members });
   });
   return { k, m, groups: created };

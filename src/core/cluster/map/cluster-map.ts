@@ -64,8 +64,8 @@ export interface Group {
    */
   readonly versionFloor: number;
   /**
-   * The steps of 2^24 by which the cluster's origin, rollbacks and reshapes have raised the group's versions (I32, I63,
-   * I72 d). It is omitted if there are none.
+   * The steps of 2^24 by which rollbacks and reshapes have raised the group's versions (I32, I63, I72 d). It is omitted
+   * if there are none.
    */
   readonly undone?: number;
   /**

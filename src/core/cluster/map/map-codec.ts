@@ -80,7 +80,6 @@ const REMOVE_KEEPING_COPY = 31;
 const RESUME_WITH_FORMER = 32;
 const JOIN_WITH_ORPHANS = 34;
 const ACCEPT_LOSS_WITH_ROLL_BACK = 35;
-const CREATE_WITH_ORIGIN = 45;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
   const format = map.history === undefined ? FORMAT_WITH_RETAINED : FORMAT_WITH_RESHAPES;
@@ -130,7 +129,6 @@ export function encodeMapCommand(command: MapCommand): Uint8Array<ArrayBuffer> {
 }
 
 function kindOf(command: MapCommand): number {
-  if (command.type === 'create-groups' && command.versionOrigin !== undefined) return CREATE_WITH_ORIGIN;
   if (command.type === 'remove' && command.keepsCopy === true) return REMOVE_KEEPING_COPY;
   if (command.type === 'resume' && command.former !== undefined) return RESUME_WITH_FORMER;
   if (command.type === 'join' && command.orphans !== undefined) return JOIN_WITH_ORPHANS;
@@ -222,9 +220,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'create-groups':
       writer.varint(command.k).varint(command.m);
       writeList(writer, command.groups, (holders) => writeTexts(writer, holders));
-      writeMembers(writer, command.members);
-      if (command.versionOrigin !== undefined) writer.varint(command.versionOrigin);
-      return;
+      return writeMembers(writer, command.members);
     case 'remove':
       writer.varint(command.group).varint(command.epoch);
       return writeMember(writer, command.member);
@@ -301,14 +297,12 @@ function readCommand(reader: ByteReader): MapCommand {
   const epoch = (): number => reader.varint();
   switch (kind) {
     case KIND['create-groups']:
-    case CREATE_WITH_ORIGIN:
       return {
         type: 'create-groups',
         k: reader.varint(),
         m: reader.varint(),
         groups: readList(reader, () => readNodeIds(reader)),
         members: readMembers(reader),
-        ...(kind === CREATE_WITH_ORIGIN && { versionOrigin: reader.varint() }),
       };
     case KIND.remove:
       return { type: 'remove', group: group(), epoch: epoch(), member: readMember(reader) };

@@ -97,8 +97,6 @@ export type MapCommand =
       readonly groups: readonly (readonly NodeId[])[];
       /** The incarnation of every holder. */
       readonly members: readonly GroupMember[];
-      /** The number after which the groups' versions begin (version-origin.ts). It is omitted if that is 0. */
-      readonly versionOrigin?: number;
     }
   /** Removes `member` from the in-sync set and starts a new epoch. Never leaves fewer than k members in sync. */
   | {

@@ -156,7 +156,7 @@ export function planReleases(
  * holds nothing.
  */
 function planCreation(observed: Observations): MapCommand | undefined {
-  const { code: usual, isCodeDefault = false, versionOrigin = 0 } = observed;
+  const { code: usual, isCodeDefault = false } = observed;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
   const [machineOf, zoneOf] = [machinesOf(observed.workers), zonesOf(observed)];
   // The usual code spans all founders that a code can, so their zones are known before it is replaced.
@@ -169,7 +169,6 @@ function planCreation(observed: Observations): MapCommand | undefined {
     m,
     groups: placeGroups(observed, nodeIds, { k, m }),
     members: liveMembers(observed, nodeIds),
-    ...(versionOrigin > 0 && { versionOrigin }),
   };
 }
 

@@ -76,7 +76,6 @@ export interface NodeObserverDeps {
   readonly code: Code;
   /** See `Observations`. */
   readonly isCodeDefault?: boolean | undefined;
-  readonly versionOrigin?: (() => number) | undefined;
   /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
   readonly usableBytes: UsableBytes;
@@ -104,7 +103,6 @@ export class NodeObserver {
   private readonly timings: EccTimings;
   private readonly code: Code;
   private readonly isCodeDefault: boolean | undefined;
-  private readonly versionOrigin: NodeObserverDeps['versionOrigin'];
   private readonly groupsPerNode: number;
   private readonly usableBytes: UsableBytes;
   private readonly lossPolicy: LossPolicy;
@@ -151,7 +149,6 @@ export class NodeObserver {
     this.timings = deps.timings;
     this.code = deps.code;
     this.isCodeDefault = deps.isCodeDefault;
-    this.versionOrigin = deps.versionOrigin;
     this.groupsPerNode = deps.groupsPerNode;
     this.usableBytes = deps.usableBytes;
     this.weights = new LastingWeights(deps.sizesLastMs);
@@ -429,7 +426,6 @@ export class NodeObserver {
       timings: this.timings,
       code: this.code,
       isCodeDefault: this.isCodeDefault,
-      versionOrigin: this.versionOrigin?.(),
       groupsPerNode: this.groupsPerNode,
       usableBytes: this.usableBytes,
       // A node that has lost its disk is listed under two Raft IDs until the new one replaces the old.

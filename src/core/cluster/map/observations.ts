@@ -86,8 +86,6 @@ export interface Observations {
   readonly groupsPerNode: number;
   /** Whether the operator has named no code, so that the zones of the founders may call for another. */
   readonly isCodeDefault?: boolean | undefined;
-  /** The number after which the versions of a new cluster begin. */
-  readonly versionOrigin?: number | undefined;
   readonly usableBytes: UsableBytes;
   /** The nodes that belong to the cluster. Any other node that a group still names was permanently removed. */
   readonly members: readonly NodeId[];

@@ -32,7 +32,7 @@ export class StreamRecords {
     if (this.largeBytes > 0) this.dropLargeBelow(acknowledged);
     this.highest = Math.max(this.highest, sequence);
     records.varint(sequence).varint(count > THRESHOLDS.inlineCompletionBytes ? 0 : count);
-    if (count <= THRESHOLDS.inlineCompletionBytes) return copyShort(source, records, count);
+    if (count <= THRESHOLDS.inlineCompletionBytes) return source.copyTo(records, count);
     this.largeBytes += count - (this.large?.get(sequence)?.length ?? 0);
     (this.large ??= new Map()).set(sequence, source.raw(count).slice());
   }
@@ -66,13 +66,8 @@ export class StreamRecords {
       const sequence = reader.varint();
       const count = reader.varint();
       if (sequence < acknowledged) reader.skip(count);
-      else copyShort(reader, records.varint(sequence).varint(count), count);
+      else reader.copyTo(records.varint(sequence).varint(count), count);
     }
     this.compactAtBytes = Math.max(THRESHOLDS.compactedCompletionBytes, 2 * records.length);
   }
-}
-
-/** A view would cost more than these few bytes. */
-function copyShort(source: ByteReader, target: ByteWriter, count: number): void {
-  for (let i = 0; i < count; i++) target.uint8(source.uint8());
 }
