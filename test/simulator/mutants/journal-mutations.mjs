@@ -121,7 +121,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'versions-given-again',
     breaks: 'I32: no version is given twice',
     file: 'src/core/replication/key-versions.ts',
-    find: 'return index + this.undone * UNDONE_VERSIONS;',
+    find: 'return this.origin + index + this.undone * UNDONE_VERSIONS;',
     put: 'return index;',
   },
   {
