@@ -93,8 +93,8 @@ export interface GetOrSetOptions extends Pick<SetOptions, 'ttlMs' | 'timeoutMs' 
   /** Lets one process compute a missing value, while the others that have this option wait for it. */
   readonly computeOnce?: boolean | undefined;
   /**
-   * How long a computation may run before a waiting caller computes too, and how long `close` waits for it, in ms: 1 to 600,000. Defaults to
-   * 5,000, or the client's `timeoutMs` if that is longer.
+   * How long a computation may run before a waiting caller computes too, and how long `close` waits for it, in ms:
+   * 1 to 600,000. Defaults to 5,000, or the client's `timeoutMs` if that is longer.
    */
   readonly computeTimeoutMs?: number | undefined;
   /**
