@@ -146,6 +146,20 @@ test('a whole dump has the function libraries, even if there is no key', async (
   redis.close();
 });
 
+test('a dump whose function libraries could not be read says so to its reader', async () => {
+  const items = Readable.from([{ key: Buffer.from('lacking'), value: Buffer.from('1'), ttlMs: null }]);
+  let text = '';
+  const file = { write: (part: unknown): void => void (text += String(part)) };
+  const unreadable = (): Promise<null> => Promise.resolve(null);
+  await dump(items, file, () => undefined, unreadable);
+  expect(await dcache(['kv', 'load', '-'], text)).toMatchObject({
+    exitCode: 0,
+    err: expect.stringContaining('no function libraries') as string,
+  });
+  expect(await dcache(['kv', 'load', '-', '--strict'], text)).toMatchObject({ exitCode: 6 });
+  await dcache(['kv', 'del', 'lacking']);
+});
+
 test('a Redis address is not silently taken as a prefix to dump', async () => {
   expect(await dcache(['kv', 'dump', 'redis://127.0.0.1:6380'])).toMatchObject({ exitCode: 2, out: '' });
 });

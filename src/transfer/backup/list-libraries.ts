@@ -6,8 +6,8 @@ import type { OmissionReport } from '../../base/omission-report.js';
 import { Target } from '../migrate/target.js';
 import { librariesIn, LIST_LIBRARIES } from '../redis-source/primaries.js';
 
-/** Returns the code of each library. If they cannot be read, it reports that and returns none. */
-export async function listLibraries(connection: Connection, omissions: OmissionReport): Promise<Buffer[]> {
+/** Returns the code of each library. If they cannot be read, it reports that and returns null. */
+export async function listLibraries(connection: Connection, omissions: OmissionReport): Promise<Buffer[] | null> {
   let target: Target | undefined;
   try {
     // A cluster without a Redis port can neither load nor call functions.
@@ -21,7 +21,7 @@ export async function listLibraries(connection: Connection, omissions: OmissionR
     // A dump has what its user may read, as with the keys.
     const add = error.code === 'NOT_ALLOWED' ? 'addTolerated' : 'add';
     omissions[add]('function', Buffer.from('any libraries'), error.message);
-    return [];
+    return null;
   } finally {
     target?.close();
   }

@@ -3,8 +3,9 @@
  * because existing programs expect a key in every line. The check ignores their order, so that dumps can be sorted and
  * concatenated.
  *
- * The last record also has the function libraries, in `dumpFunctions`. Only a dump without keys has them in a line of
- * their own. An interrupted dump is malformed, because `kv dump` ends every write but the last within a record.
+ * The last record also has the function libraries, in `dumpFunctions`, or null if they could not be read. Only a dump
+ * without keys has them in a line of their own. An interrupted dump is malformed, because `kv dump` ends every write but
+ * the last within a record.
  */
 import { formatKey } from '../../base/bytes.js';
 import { base64Field, type OnNote, RecordError, textBytes } from './fields.js';
@@ -12,6 +13,9 @@ import { base64Field, type OnNote, RecordError, textBytes } from './fields.js';
 const DUMP_FORMAT = 2;
 
 type Json = Readonly<Record<string, unknown>>;
+
+/** The code of each function library, or null if they could not be read. */
+export type Libraries = readonly Uint8Array[] | null;
 
 export type OnLibrary = (code: Buffer) => void;
 
@@ -22,17 +26,17 @@ export interface DumpListener {
 
 /**
  * @param count The number of records up to and including this one.
- * @param libraries The code of the function libraries, which only the last record has.
+ * @param libraries Only the last record has them.
  */
-export function dumpMarks(count: number, isLast: boolean, libraries: readonly Uint8Array[] = []): Json {
-  const dumpFunctions = (isLast ? libraries : []).map((code) => {
+export function dumpMarks(count: number, isLast: boolean, libraries: Libraries = []): Json {
+  const dumpFunctions = libraries?.map((code) => {
     const shown = formatKey(code);
     return 'key' in shown ? { code: shown.key } : { codeBase64: shown.keyBase64 };
   });
   return {
     ...(count <= 1 && { dump: DUMP_FORMAT }),
     ...(isLast && { dumpKeys: count }),
-    ...(dumpFunctions.length > 0 && { dumpFunctions }),
+    ...(isLast && dumpFunctions?.length !== 0 && { dumpFunctions: dumpFunctions ?? null }),
   };
 }
 
@@ -60,8 +64,10 @@ export class TrailerCheck {
       this.unfinished--;
       this.announced += dumpKeys;
     }
-    if (!Array.isArray(dumpFunctions)) throw new RecordError('dumpFunctions is not a list');
-    for (const library of dumpFunctions as readonly (Json | null)[])
+    if (dumpFunctions === null)
+      this.listener.onNote('the dump has no function libraries, because they could not be read', 'function', true);
+    else if (!Array.isArray(dumpFunctions)) throw new RecordError('dumpFunctions is not a list');
+    for (const library of (dumpFunctions ?? []) as readonly (Json | null)[])
       this.listener.onLibrary(
         library?.codeBase64 === undefined
           ? textBytes(['code'], library?.code)

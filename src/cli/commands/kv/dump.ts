@@ -13,7 +13,7 @@ import { OutputFile } from '../../output/output-file.js';
 import { startProgress } from '../../output/progress.js';
 import { listLibraries } from '../../../transfer/backup/list-libraries.js';
 import { writeJsonLine } from '../../../transfer/records/record.js';
-import { dumpMarks } from '../../../transfer/records/trailer.js';
+import { dumpMarks, type Libraries } from '../../../transfer/records/trailer.js';
 
 /** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;
@@ -98,14 +98,14 @@ export async function dump(
   items: AsyncIterable<ItemOrHash>,
   file: Pick<OutputFile, 'write'> | undefined,
   onProgress: (count: number) => void,
-  readLibraries?: () => Promise<readonly Uint8Array[]>,
+  readLibraries: () => Promise<Libraries> = () => Promise.resolve([]),
 ): Promise<number> {
   const write = (text: string): Promise<void> | void => (file === undefined ? writeStdout(text) : file.write(text));
   let count = 0;
   let lines = '';
   // An item is held back until it is known whether it is the last.
   let held: ItemOrHash | undefined;
-  const heldLine = (isLast: boolean, libraries?: readonly Uint8Array[]): string =>
+  const heldLine = (isLast: boolean, libraries?: Libraries): string =>
     held === undefined ? '' : writeJsonLine(held, held.readAtMs ?? Date.now(), dumpMarks(count, isLast, libraries));
   for await (const item of items) {
     lines += heldLine(false);
@@ -118,8 +118,9 @@ export async function dump(
     if (file === undefined && isStdoutClosed()) return count;
     onProgress(count);
   }
-  const libraries = (await readLibraries?.()) ?? [];
-  if (count === 0 && libraries.length > 0) lines = `${JSON.stringify(dumpMarks(0, true, libraries))}\n`;
+  const libraries = await readLibraries();
+  if (count === 0 && libraries !== null && libraries.length > 0)
+    lines = `${JSON.stringify(dumpMarks(0, true, libraries))}\n`;
   await write(lines + heldLine(true, libraries));
   return count;
 }

@@ -110,9 +110,8 @@ export default class KvLoad extends BaseCommand {
       add(await withClient(flags, (client) => setRecords(client, moved, progress, { host, ttlMs, pacer })));
     };
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
-      await (
-        await reportEvictions
-      )?.(omissions);
+      const addEvictions = await reportEvictions;
+      await addEvictions?.(omissions);
       const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
       for (const line of omissions.lines()) this.log(line);
       omissions.check(flags.allow, false, result);
