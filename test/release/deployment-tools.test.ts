@@ -46,7 +46,7 @@ async function bundle(source: string, text: string): Promise<string> {
   const options = { context: project, entry: `./${source}`, output, optimization: { minimize: false } };
   const compiler = webpack({ mode: 'production', target: 'node', ...options });
   const stats = await promisify(compiler.run.bind(compiler))();
-  expect(stats?.toString('errors-warnings')).toBe('');
+  expect(stats?.toJson('errors-warnings')).toMatchObject({ errors: [], warnings: [] });
   return join(path, output.filename);
 }
 
