@@ -19,14 +19,18 @@ const SHAPES: readonly ClusterShape[] = [
 const HOUR_MS = 3_600_000;
 /** A value that is large enough to be sent in pieces. */
 const LARGE = 'large '.repeat(500_000);
-/** The private methods, and those that are tested below (ping, publishing and near caches). */
+/** The private methods, and those that are tested below (ping, toJSON, publishing and near caches). */
 const NOT_CALLED = [
   'constructor',
   'encode',
   'decode',
   'read',
   'setRequest',
+  'changeInPlace',
+  'forKeys',
+  'tryNearRead',
   'ping',
+  'toJSON',
   'publish',
   'subscribe',
   'nearStatistics',
@@ -122,6 +126,7 @@ async function useLibrary({ DcacheClient: Client, bufferCodec }: Library, endpoi
 async function useCallOrder({ endpoints }: ReleaseScenario): Promise<void> {
   const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 60_000, keyPrefix: 'order:' });
   expect(await client.ping()).toBe('PONG');
+  expect(client.toJSON()).toEqual({ endpoints });
   const sets = ['1', '2', '3', '4'].map(async (value) => (await client.set('n', value)).version);
   const rest = [client.increment('n'), client.increment('n'), client.get('n'), client.flush()];
   expect(await Promise.all(rest)).toEqual([5n, 6n, '6', 1]);
