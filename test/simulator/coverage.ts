@@ -22,6 +22,7 @@ const COMMON_POINTS = [
   'masters replaced',
   'manual failovers',
   'key spaces equal to their reference',
+  'races with a serial order',
   'events and messages received',
   'invalidations received',
   'backups checked',

@@ -72,7 +72,9 @@ export class HistoryOperations {
   }
 
   private withTtl(operation: Operation): Operation {
-    if (!this.parameters.hasTtl) return operation;
+    const { hasTtl, mixesLifetimes } = this.parameters;
+    const type = hasTtl ? 'ttl' : mixesLifetimes ? this.prng.pick(['forever', 'keep', 'ttl'] as const) : 'forever';
+    if (type !== 'ttl') return { ...operation, lifetime: { type } };
     return { ...operation, lifetime: { type: 'ttl', ttlMs: DAY_MS * this.prng.between(1, MAX_DAYS) } };
   }
 

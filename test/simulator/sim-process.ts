@@ -142,6 +142,7 @@ export class SimProcess implements PeerListener {
     this.controlThread = new SimThread(time, threadOptions);
     this.dataThread = new SimThread(time, threadOptions);
     this.dataThread.programMs = parameters.programMs ?? 0;
+    this.dataThread.iterationMs = parameters.iterationMs ?? this.dataThread.iterationMs;
     this.logThread = new SimThread(time, threadOptions);
     const hop = (from: SimThread, to: SimThread): Hop =>
       new Hop({ time, from, to, maxDelayMs: parameters.maxHopMs, prng: prng.fork() });

@@ -79,6 +79,8 @@ export class SimThread implements Scheduler {
   readonly leaseClock: LeaseClock;
   /** The duration of each program that the thread runs in one step. */
   programMs = 0;
+  /** How long a task waits for the next iteration. Requests arrive between the steps of an operation only meanwhile. */
+  iterationMs = SLICE_MS;
   /** The total duration of its computations. */
   cpuMs = 0;
   private readonly time: VirtualTime;
@@ -181,7 +183,7 @@ export class SimThread implements Scheduler {
   }
 
   nextIteration(task: () => void): void {
-    this.time.after(SLICE_MS, () => this.post(task));
+    this.time.after(this.iterationMs, () => this.post(task));
   }
 
   whenBatched(task: () => void): void {

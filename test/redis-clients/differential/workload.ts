@@ -35,6 +35,7 @@ export class Workload {
   private readonly members: number;
   private lastId = 0;
   protected namedKeys: string[] = [];
+  protected keysPerType = KEYS_PER_TYPE;
 
   constructor(seed: number, families?: readonly Family[], tag?: string) {
     this.random = new Prng(seed);
@@ -167,7 +168,7 @@ export class Workload {
   private key(type: string): string {
     // Redis leaves the position of an arbitrary score undefined.
     const isAny = type === 'key' || (type !== 'places' && this.random.chance(1, 25));
-    const key = `${this.tag}${isAny ? this.pick(TYPES) : type}${this.random.below(KEYS_PER_TYPE)}`;
+    const key = `${this.tag}${isAny ? this.pick(TYPES) : type}${this.random.below(this.keysPerType)}`;
     this.namedKeys.push(key);
     return key;
   }

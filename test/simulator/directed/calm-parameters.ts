@@ -40,7 +40,13 @@ export const FAULT_FREE_RAFT: Parameters = {
   },
   addresses: { movingPercent: 0, neighbour: 'none' },
   disk: { minWriteMs: 0.5, maxWriteMs: 0.5, maxFileStepMs: 0.2 },
-  workload: { ...drawWorkload(new Draw(1)), names: ['manual failovers'], clients: 0, stagingHost: undefined },
+  workload: {
+    ...drawWorkload(new Draw(1)),
+    names: ['manual failovers'],
+    clients: 0,
+    stagingHost: undefined,
+    mixesLifetimes: false,
+  },
   faults: {
     minIntervalMs: 0,
     maxIntervalMs: 0,

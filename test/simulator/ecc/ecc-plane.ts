@@ -175,7 +175,7 @@ export class EccSimPlane implements SimPlane {
       memoryRules,
       minReplicas: deps.minReplicas,
       code: ecc.code,
-      pieceSizes: SIM_PIECES,
+      pieceSizes: { ...SIM_PIECES, largeValueBytes: ecc.largeValueBytes ?? SIM_PIECES.largeValueBytes },
       layout: ecc.layout,
       scrubIntervalMs: 0,
       rebuildDelayMs: 2_000,

@@ -59,6 +59,8 @@ export interface EccParameters {
   readonly layout: SegmentLayout;
   /** Two of the longest fit the largest segment. */
   readonly maxKeyBytes: number;
+  /** A longer value is written in pieces, and never on the fast path. The default is that of `SIM_PIECES`. */
+  readonly largeValueBytes?: number | undefined;
   readonly dataLinks: DataLinkParameters;
   /** The maximum duration of a rebuild in the codec pool. */
   readonly maxRebuildMs: number;
@@ -175,6 +177,7 @@ export function drawEccParameters(draw: Draw): Parameters {
       timings: drawTimings(draw, tickMs * electionTicks),
       layout,
       maxKeyBytes: eviction === undefined ? LIMITS.maxKeyBytes : SHORT_KEY_BYTES,
+      largeValueBytes: draw.one('size of a large value', undefined, 3_000),
       dataLinks: {
         minDelayMs: draw.one('least delay of data', 0.05, 0.2),
         maxDelayMs: draw.one('longest delay of data', 0.5, 2, 2, 10, 40),

@@ -59,6 +59,7 @@ export interface Parameters {
   readonly maxHopMs: number;
   /** See `SimThread`. */
   readonly programMs?: number;
+  readonly iterationMs?: number | undefined;
   /** Whether nodes probe each other, which multiplies the events of a run. */
   readonly detectsSlowNodes?: boolean;
   /** Whether nodes report no requests, and so probe at the low rate. Otherwise they always report some. */
@@ -77,7 +78,14 @@ export function drawParameters(seed: number, mode?: Mode, names?: readonly strin
   const isRaft = (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft';
   const drawn = isRaft ? drawRaftParameters(draw) : drawEccParameters(draw);
   const mixedReleases = seed % 5 === 0 ? drawMixedReleases(draw, drawn.nodes, drawn.safetyMs) : undefined;
-  const all = { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases, thresholds: drawThresholds(draw) };
+  const iterationMs = draw.one('duration of an iteration', undefined, undefined, 0.3, 1);
+  const all = {
+    ...drawn,
+    iterationMs,
+    detectsSlowNodes: seed % 9 === 0,
+    mixedReleases,
+    thresholds: drawThresholds(draw),
+  };
   const parameters = drawn.store === 'map' ? withoutEarlyStaging(all) : all;
   return names === undefined
     ? drawWorkloads(parameters, draw)

@@ -29,6 +29,8 @@ export interface WorkloadParameters {
   readonly largeOneIn: number;
   /** Whether values have a TTL of days, which never expires in a run but lets the `ttl` policy evict any of them. */
   readonly hasTtl: boolean;
+  /** Otherwise, whether each set chooses between such a TTL, none, and that of the old value. */
+  readonly mixesLifetimes: boolean;
   readonly timeoutMs: number;
   /** How often a client retries on another node a request that was definitely not applied. */
   readonly maxRetries: number;
@@ -61,6 +63,7 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     maxValueBytes: draw.one('value size', 0, 20, 200, 4_000, 40_000),
     largeOneIn: 4,
     hasTtl: false,
+    mixesLifetimes: draw.percent('mixed lifetimes', 50),
     timeoutMs: draw.one('timeout', 300, 1_000, 3_000),
     maxRetries: draw.between('retries', 0, 3),
     readPercent: draw.one('reads', 20, 50, 80),

@@ -27,6 +27,7 @@ import { NEAR_CACHES } from './near-caches.workload.js';
 import { PERMISSIONS } from './permissions.workload.js';
 import { PIPELINES } from './pipelines.workload.js';
 import { QUEUE } from './queue.workload.js';
+import { RACES } from './races.workload.js';
 import { REDIS_HISTORY } from './redis-history.workload.js';
 import { REMOVALS } from './removals.workload.js';
 import { RESHAPES } from './reshapes.workload.js';
@@ -69,6 +70,7 @@ export const WORKLOADS: readonly Workload[] = [
   PERMISSIONS,
   PIPELINES,
   QUEUE,
+  RACES,
   REDIS_HISTORY,
   REMOVALS,
   RESHAPES,

@@ -1,5 +1,5 @@
 /**
- * Generates the commands of commands.workload.ts from the templates of the differential test. It adds large values,
+ * Generates the commands of two workloads from the templates of the differential test. It adds large values,
  * range writes and JSON documents, so that keys pass through every stored form.
  */
 import type { Prng } from '../../../src/base/prng.js';
@@ -50,6 +50,8 @@ const CHOICES = [...FAMILIES.map((family) => TEMPLATES[family]), STORED_FORMS, S
 export interface Unit {
   readonly commands: readonly Words[];
   readonly sent: readonly Words[];
+  /** The keys of its last command. */
+  readonly keys: readonly string[];
 }
 
 export class CommandGenerator extends Workload {
@@ -58,7 +60,7 @@ export class CommandGenerator extends Workload {
   /** Whether absolute expiry times may be used, and whether any has been. */
   mayUseTimes = true;
   hasUsedTimes = false;
-  private readonly templates: readonly (readonly string[])[];
+  protected templates: readonly (readonly string[])[];
   private readonly drawLength: () => number;
 
   constructor(prng: Prng, prefix: string, drawLength: () => number) {
@@ -75,16 +77,19 @@ export class CommandGenerator extends Workload {
   nextUnit(): Unit {
     const kind = this.random.below(10);
     const command = this.nextCommand();
-    if (kind < 6) return { commands: [command], sent: [command] };
-    const { namedKeys } = this;
+    const keys = [...this.namedKeys];
+    if (kind < 6) return { commands: [command], sent: [command], keys };
     if (kind < 8)
-      return { commands: [command], sent: [['EVAL', CALL_SCRIPT, `${namedKeys.length}`, ...namedKeys, ...command]] };
+      return { commands: [command], sent: [['EVAL', CALL_SCRIPT, `${keys.length}`, ...keys, ...command]], keys };
     const commands = [command, ...Array.from({ length: this.random.below(4) }, () => this.nextCommand())];
-    return { commands, sent: [['MULTI'], ...commands, ['EXEC']] };
+    return { commands, sent: [['MULTI'], ...commands, ['EXEC']], keys: [...this.namedKeys] };
   }
 
-  private nextCommand(): Words {
-    const template = this.random.pick(this.random.pick(this.templates));
+  protected nextTemplate(): string {
+    return this.random.pick(this.random.pick(this.templates));
+  }
+
+  protected nextCommand(template = this.nextTemplate()): Words {
     const hasTime = template.includes('<time>');
     if (hasTime && !this.mayUseTimes) return this.nextCommand();
     this.hasUsedTimes ||= hasTime;
@@ -105,5 +110,33 @@ export class CommandGenerator extends Workload {
     const rowBytes = random.chance(1, 6) ? 6_000 : this.drawLength() / 12;
     const rows = Array.from({ length: 12 }, (_, n) => ({ n, s: textOf(`${random.uint32()}`, rowBytes) }));
     return JSON.stringify({ rows });
+  }
+}
+
+/** Generates commands of one family for one or two keys of each type, so that they conflict. */
+export class RaceGenerator extends CommandGenerator {
+  constructor(prng: Prng, prefix: string, drawLength: () => number) {
+    super(prng, prefix, drawLength);
+    // Most writes that take several steps are those of large strings.
+    const family = prng.chance(1, 3) ? STORED_FORMS : prng.pick(CHOICES);
+    this.templates = [TEMPLATES.key, ...Array.from({ length: 7 }, () => family)];
+    this.keysPerType = prng.pick([1, 1, 2]);
+    this.mayUseTimes = false;
+  }
+
+  /** Returns the commands that create the state which the others meet. */
+  nextSetup(): readonly Words[] {
+    const rest = Array.from({ length: this.random.below(6) }, () => this.nextCommand());
+    return [this.nextCommand('SET <string> <blob>'), ...rest];
+  }
+
+  /** Half of the commands have one template, because an update is most easily lost to its like. */
+  nextRivals(count: number): readonly Unit[] {
+    const template = this.nextTemplate();
+    return Array.from({ length: count }, () => {
+      if (this.random.chance(1, 2)) return this.nextUnit();
+      const command = this.nextCommand(template);
+      return { commands: [command], sent: [command], keys: [...this.namedKeys] };
+    });
   }
 }

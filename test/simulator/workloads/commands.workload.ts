@@ -5,12 +5,12 @@
  *
  * A key space ends with the first command whose outcome is unknown. The others of that client stay checked.
  */
-import { normalize, parse, type Parsed } from '../../redis-clients/differential/comparable-replies.js';
 import type { Words } from '../../redis-clients/differential/workload.js';
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
 import type { WasDisturbed } from '../disturbances.js';
-import { itemsOf, NO_REPLY, outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
+import { NO_REPLY, outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
 import { CommandGenerator, type Unit } from './command-generator.js';
+import { describeCommands, differenceOfReplies, readsOfKey, resultsOf } from './reference-replies.js';
 import { ReferenceStore, TOO_LARGE } from './reference-store.js';
 import { drawLength } from './values.js';
 import type { WorkloadRun } from './workload-run.js';
@@ -18,19 +18,10 @@ import type { Workload } from './workload.js';
 
 const CLIENTS = 3;
 const SPACES = 3;
-const READS: Readonly<Record<string, readonly string[]>> = {
-  string: ['GET'],
-  hash: ['HGETALL'],
-  set: ['SMEMBERS'],
-  zset: ['ZRANGE', '0', '-1', 'WITHSCORES'],
-  list: ['LRANGE', '0', '-1'],
-  stream: ['XRANGE', '-', '+'],
-  'ReJSON-RL': ['JSON.GET'],
-};
 
 export const COMMANDS: Workload = {
   name: 'commands',
-  weight: 2,
+  weight: 3,
   cannotBear: ['the Map store'],
   covers: ['request overwrite', 'hash change add', 'hash change edit', 'hash change rename', 'hash change sweep'],
   start(run) {
@@ -71,25 +62,32 @@ class CommandClient {
     space.generator.mayUseTimes = world.areClocksRight;
     if (prng.chance(1, 12)) await this.letExpire(space);
     const units = Array.from({ length: prng.pick([1, 1, 1, 3, 8]) }, () => space.generator.nextUnit());
+    // A wrong effect shows only until the next write to its key, and most commands do not reveal a TTL.
+    const keys = prng.chance(1, 2) ? units.flatMap((unit) => unit.keys) : [];
     if (this.spaces.includes(space)) await this.perform(space, units);
+    const reads = this.readsOf(space, new Set(keys)).map((words): Unit => ({
+      commands: [words],
+      sent: [words],
+      keys: [],
+    }));
+    if (this.spaces.includes(space) && reads.length > 0) await this.perform(space, reads);
   }
 
   async checkAll(): Promise<void> {
     const { run, client } = this;
     for (const space of [...this.spaces]) {
-      const reads = [...space.generator.usedKeys].flatMap((key): Words[] => {
-        const [name, ...args] = READS[String(decodeReply(space.reference.run(['TYPE', key], [key])))] ?? ['TYPE'];
-        return [
-          [name ?? '', key, ...args],
-          ['PEXPIRETIME', key],
-        ];
-      });
+      const reads = this.readsOf(space, space.generator.usedKeys);
       const replies = await run.insist(client, [['SELECT', space.database], ...reads]);
       if (reads.every((words, i) => this.compare(space, [words], [replies[i + 1] ?? NO_REPLY])))
         run.world.reach.count('key spaces equal to their reference');
     }
     for (const { database, generator } of [...this.spaces, ...this.ended])
       await run.insist(client, [['SELECT', database], ...[...generator.usedKeys].map((key) => ['DEL', key])]);
+  }
+
+  /** Returns the commands that read everything about the keys. */
+  private readsOf({ reference }: KeySpace, keys: ReadonlySet<string>): readonly Words[] {
+    return [...keys].flatMap((key) => readsOfKey(key, reference.run(['TYPE', key], [key])));
   }
 
   private newSpace(): KeySpace {
@@ -127,8 +125,7 @@ class CommandClient {
     let at = 0;
     for (const { commands, sent } of replies === undefined ? [] : units) {
       const own = replies?.slice(at, (at += sent.length)) ?? [];
-      const reply = own.at(-1) ?? NO_REPLY;
-      const results = sent.length > 1 && reply.startsWith('*') ? itemsOf(reply) : [reply];
+      const results = resultsOf(own);
       if ([...own, ...results].map(outcomeOf).includes('unknown')) return this.end(space);
       if (own.slice(0, -1).map(outcomeOf).includes('not-done')) return this.end(space);
       // A transaction may report its refusal for each command. Only a full store lets the other commands run.
@@ -143,22 +140,12 @@ class CommandClient {
     const { run } = this;
     const { reference, generator, prefix } = space;
     const known = commands.map((words) => reference.run(words, generator.usedKeys));
-    const expected = known.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
-    const actual = replies.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
-    const isScript = sent[0]?.[0] === 'EVAL';
-    // Lua has one value for both kinds of null.
-    const shown = (all: readonly Parsed[]): string =>
-      isScript ? JSON.stringify(all).replaceAll('"*-1"', () => '"$-1"') : JSON.stringify(all);
-    const wanted = isScript ? withDoubles(shown(expected)) : shown(expected);
-    if (shown(actual) === wanted) return true;
+    const difference = differenceOfReplies(commands, replies, known, sent[0]?.[0] === 'EVAL');
+    if (difference === undefined) return true;
     this.end(space);
     if (known.includes(TOO_LARGE)) return false;
     if (space.wasDisturbed(prefix) || (generator.hasUsedTimes && !run.world.areClocksRight)) return false;
-    const text = sent
-      .map((words) => words.map((word) => word.slice(0, 24)).join(' '))
-      .join('; ')
-      .replaceAll(/[^ -~]/g, '?');
-    run.fail('replies equal those of a single store', `${text}: ${difference(shown(actual), wanted)}`);
+    run.fail('replies equal those of a single store', `${describeCommands(sent)}: ${difference}`);
     return false;
   }
 
@@ -176,11 +163,12 @@ class CommandClient {
     const marker = key.includes('{') ? `${key}:marker` : `{${key}}`;
     const ttlMs = prng.between(1, 60);
     const names = world.areClocksRight ? reference.run(['HKEYS', key], [key]) : '-';
+    const takesAll = prng.chance(1, 2);
     const fields = names.startsWith('-')
       ? []
       : scalarsOf(decodeReply(names))
           .map(String)
-          .filter(() => prng.chance(1, 2));
+          .filter(() => takesAll || prng.chance(1, 2));
     generator.hasUsedTimes ||= fields.length > 0;
     const expire =
       fields.length > 0
@@ -193,20 +181,10 @@ class CommandClient {
     // A hash whose fields have all expired exists until it is swept.
     const isEmptied = fields.length > 0 && reference.run(['EXISTS', key], [key]) === ':0\r\n';
     while ((await this.send(space, [['EXISTS', marker, ...(isEmptied ? [key] : [])]]))?.[0] !== ':0\r\n') {
-      if (run.isHealed || !this.spaces.includes(space)) return this.end(space);
+      // Otherwise the run fails if the key outlasts the time for recovery.
+      const mayStay = space.wasDisturbed(space.prefix) || !world.areClocksRight;
+      if ((run.isHealed && mayStay) || !this.spaces.includes(space)) return this.end(space);
       await run.pause(ttlMs);
     }
   }
-}
-
-/** Shows two long texts from just before their first difference. */
-function difference(actual: string, expected: string): string {
-  let at = 0;
-  while (actual[at] === expected[at]) at++;
-  return [actual, expected].map((text) => text.slice(Math.max(0, at - 30), at + 70)).join(' instead of ');
-}
-
-/** Rounds the integers of replies to doubles, as Lua does. 2^63 is then out of range, and becomes the smallest integer. */
-function withDoubles(replies: string): string {
-  return replies.replaceAll(/":(-?\d+)"/g, (_, digits: string) => `":${BigInt.asIntN(64, BigInt(Number(digits)))}"`);
 }

@@ -64,6 +64,7 @@ const FORMS: readonly Form[] = [
 
 export const REDIS_HISTORY: Workload = {
   name: 'Redis history',
+  weight: 1.5,
   cannotBear: [],
   covers: [],
   start(run) {
@@ -115,6 +116,7 @@ async function perform(
 function commandOf({ key, input, lifetime }: Operation): Words {
   switch (input.type) {
     case 'set':
+      if (lifetime?.type === 'keep') return ['SET', key, input.value, 'KEEPTTL'];
       return ['SET', key, input.value, ...(lifetime?.type === 'ttl' ? ['PX', String(lifetime.ttlMs)] : [])];
     case 'incr':
       return ['INCRBY', key, input.delta];

@@ -38,7 +38,8 @@ export const WHOLE_KEYSPACE: Workload = {
       run.loop(() => checker.write(writer), 2 * run.thinkMs);
       run.loop(() => checker.read(reader), 2 * run.thinkMs);
     }
-    const [walker, watcher] = [newClient(), newClient()];
+    const [walker, watcher, prober] = [newClient(), newClient(), newClient()];
+    run.loop(() => checker.probe(prober), 8);
     run.loop(() => checker.walk(walker), 4);
     run.loop(() => checker.findWalker(watcher), 2 * run.thinkMs);
     return () => checker.finish(run.redisClient());
@@ -91,7 +92,6 @@ class KeyspaceChecker {
       [['EVAL_RO', SCAN_ALL, '0'], (reply) => this.isWhole(reply)],
       [['DBSIZE'], (reply) => reply === count],
       [['EXISTS', ...TOKENS], (reply) => reply === ':1\r\n'],
-      [['GET', `${PREFIX}key0`], (reply) => !reply.startsWith('$-1')],
       [
         [['SELECT', database], ['SET', own, '1'], ['DBSIZE'], ['DEL', own], ['KEYS', '*']],
         (reply) => itemsOf(reply)[2] === `:${size + 2}\r\n` && this.isWhole(itemsOf(reply)[4] ?? ''),
@@ -102,6 +102,15 @@ class KeyspaceChecker {
     if (reply === undefined || wasDisturbed(PREFIX)) return;
     world.reach.count('whole databases read');
     if (!isRight(reply)) fail('a command on all keys is one step', `${JSON.stringify([request.flat()[0], reply])}`);
+  }
+
+  /** A read of one key waits for no other partition, so it can be frequent enough to meet a flush in progress. */
+  async probe(client: SimRedisClient): Promise<void> {
+    const { wasDisturbed } = this;
+    if (wasDisturbed === undefined) return;
+    const reply = await this.ask(client, this.run.prng.pick(DATABASES), ['GET', `${PREFIX}key0`]);
+    if (reply?.startsWith('$-1') === true && !wasDisturbed(PREFIX))
+      this.run.fail('a command on all keys is one step', 'GET misses a key that every generation has');
   }
 
   async walk(client: SimRedisClient): Promise<void> {

@@ -6,10 +6,12 @@ import type { PendingRequest } from '../../../../src/actors/data/pending-request
 import type { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
 import { ByteWriter } from '../../../../src/base/byte-writer.js';
 import { bytesEqual } from '../../../../src/base/bytes.js';
+import { spareVersionsFor } from '../../../../src/core/store/step-versions.js';
 import { writeAnswer } from '../../../../src/protocol/codecs/answer-codec.js';
 import { isApplied } from '../../../../src/protocol/completions.js';
 import { isMessage } from '../../../../src/protocol/programs.js';
 import type { KvReply } from '../../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import type { EccCluster } from '../ecc-cluster.js';
 
 interface Execution {
@@ -40,7 +42,8 @@ export class CompletionChecker {
     };
     service.answerFrom = (pending, reply, index, hasCommand) => {
       const execution = this.executions.get(pending);
-      if (execution?.service === service) execution.hasLogged = hasCommand;
+      if (execution?.service === service)
+        execution.hasLogged = hasCommand && !onlySkipsVersions(pending.request, reply);
       answerFrom(pending, reply, index, hasCommand);
     };
   }
@@ -78,4 +81,21 @@ export class CompletionChecker {
     if (!bytesEqual(attempt?.keptReply ?? record, sent.written()))
       this.cluster.fail('I83, I152: the record or its issuer has the reply', details);
   }
+}
+
+/** Returns whether a transaction has logged the empty entries for its steps' versions, and none of them had an effect. */
+function onlySkipsVersions(request: KvRequest, reply: KvReply): boolean {
+  if (request.type !== 'transaction' || reply.type !== 'transaction') return false;
+  return (
+    spareVersionsFor(request.requests) > 0 &&
+    reply.replies?.length === request.requests.length &&
+    reply.replies.every(isWithoutEffect)
+  );
+}
+
+function isWithoutEffect(reply: KvReply): boolean {
+  if (reply.type === 'set') return !reply.applied;
+  if (reply.type === 'delete') return !reply.deleted;
+  if (reply.type === 'expire') return !reply.changed;
+  return ['get', 'inspect', 'rejected'].includes(reply.type);
 }
