@@ -47,6 +47,7 @@ import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
 import { CompletionChecker } from './invariants/completion-checker.js';
+import { wrongTotalOf } from './invariants/counter-checker.js';
 import { DecodabilityChecker } from './invariants/decodability-checker.js';
 import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { LeaseChecker } from './invariants/lease-checker.js';
@@ -57,8 +58,10 @@ import { MemoryChecker } from './invariants/memory-checker.js';
 import { MigrationChecker } from './invariants/migration-checker.js';
 import { checkMove } from './invariants/move-checker.js';
 import { ParityChecker } from './invariants/parity-checker.js';
+import { PathChecker } from './invariants/path-checker.js';
 import { PlugChecker } from './invariants/plug-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
+import { remainderOf } from './invariants/rest-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
 import { SegmentChecker } from './invariants/segment-checker.js';
 import { ShardChecker } from './invariants/shard-checker.js';
@@ -136,6 +139,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly memory = new MemoryChecker(this);
   readonly states = new StateChecker(this);
   private readonly completions = new CompletionChecker(this);
+  private readonly paths: PathChecker;
   readonly shards: ShardChecker;
   private readonly sealed = new SealedSegments();
   private readonly segments = new SegmentChecker(this, this.sealed, this.segmentFlips);
@@ -170,6 +174,7 @@ export class EccMode implements SimMode, EccCluster {
     });
     this.folders = new ValueDirs(world, ecc, this.prng.fork());
     this.leases = new LeaseChecker(this, !ecc.clocksPause);
+    this.paths = new PathChecker(world);
     this.reshapes = new Reshapes(world, this);
     this.migrations = new MigrationChecker({
       cluster: this,
@@ -438,9 +443,10 @@ export class EccMode implements SimMode, EccCluster {
       this.releases.check(proc, partitions);
       this.plugs.check(proc, partitions);
       this.states.check(proc, partitions);
-      // Directed scenarios, which have no schedule, put the writes that concern them in doubt.
-      if (this.world.parameters.schedule.length > 0)
-        for (const service of this.planes.get(proc.host)?.services ?? []) this.completions.watch(proc.host, service);
+      for (const service of this.isRandom ? (this.planes.get(proc.host)?.services ?? []) : []) {
+        this.completions.watch(proc.host, service);
+        this.paths.watch(proc.host, service);
+      }
       this.parity.check(proc);
       this.segmentFlips.check(proc);
       if (this.map.history !== undefined) this.flips.pruneDropped(proc);
@@ -450,12 +456,7 @@ export class EccMode implements SimMode, EccCluster {
     this.migrations.checkOwners();
     if (this.nowMs < this.rebuildAtMs) return;
     this.rebuildAtMs = this.nowMs + REBUILD_EVERY_MS;
-    for (const proc of this.running) {
-      this.memory.check(proc);
-      this.segments.check(proc);
-      this.dictionaries.check(proc);
-      this.migrations.checkCounts(proc);
-    }
+    for (const proc of this.running) this.recount(proc);
     // All sets are checked if there are few, and otherwise a random one.
     for (const group of this.map.groups) this.checkRedundancy(group);
     this.decodability.check((sets) => (sets.length <= MAX_SUBSETS ? sets : [this.prng.pick(sets)]));
@@ -493,7 +494,13 @@ export class EccMode implements SimMode, EccCluster {
       for (const { name, state } of proc.states())
         for (const id of state.notes.all.keys()) return `I45: ${proc.host} keeps transaction ${id} in ${name}`;
     }
-    return this.leftovers();
+    return this.leftovers() ?? this.remainder();
+  }
+
+  /** A planted exception may skip a release. */
+  private remainder(): string | undefined {
+    if (!this.isRandom || this.world.parameters.workload.names.includes('bugs')) return undefined;
+    return [...this.planes.values()].map(({ proc, services }) => remainderOf(proc, services)).find(Boolean);
   }
 
   /** A lost segment leaves head records without their buckets. */
@@ -513,10 +520,7 @@ export class EccMode implements SimMode, EccCluster {
   checkAtEnd(): void {
     for (const proc of this.running) {
       this.states.checkAll(proc);
-      this.memory.check(proc);
-      this.segments.check(proc);
-      this.dictionaries.check(proc);
-      this.migrations.checkCounts(proc);
+      this.recount(proc);
     }
     this.decodability.check((sets) => sets);
   }
@@ -538,6 +542,8 @@ export class EccMode implements SimMode, EccCluster {
       'entries of partitions committed': this.logs.entries,
       'states compared at equal index': this.states.comparisons,
       'replies compared with their records': this.completions.comparisons,
+      'fast reads compared with the slow path': this.paths.fastReads,
+      'requests compared with the Map store': this.paths.steps,
       'segments sealed': this.sealed.count,
       'parity shards computed anew': this.parity.checked,
       'stripes checked while their parity shards disagreed': this.stripes.disagreements,
@@ -556,6 +562,23 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   // ------------------------------------------------------------------ inside
+
+  /** Runs the checks that read all of a node's data. */
+  private recount(proc: EccProcess): void {
+    this.memory.check(proc);
+    this.segments.check(proc);
+    this.dictionaries.check(proc);
+    this.migrations.checkCounts(proc);
+    const isReshaped = (this.map.history ?? this.map.reshape) !== undefined;
+    const isDamaged = this.losses.hasDeclared || this.world.faults.of('bit flipped in a segment') > 0;
+    const wrong = this.isRandom ? wrongTotalOf(proc, !isReshaped && !isDamaged) : undefined;
+    if (wrong !== undefined) this.fail('running totals are exact', wrong);
+  }
+
+  /** Directed scenarios have no schedule. They check what concerns them, and put those writes in doubt themselves. */
+  private get isRandom(): boolean {
+    return this.world.parameters.schedule.length > 0;
+  }
 
   private onProcesses(): void {
     this.running = [...this.planes.values()].map(({ proc }) => proc);

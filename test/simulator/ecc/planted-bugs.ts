@@ -11,6 +11,7 @@ import type { World } from '../world.js';
 import { BUG_SITES } from './bug-sites.js';
 import { eccOf } from './ecc-mode.js';
 import type { EccProcess } from './ecc-process.js';
+import { isInspecting } from './inspection.js';
 
 const BOUNDARIES: readonly (readonly [{ readonly prototype: object }, string])[] = [
   [ErrorBoundary, 'serve'],
@@ -109,7 +110,7 @@ export class PlantedBugs {
 
   private readonly onPoint = (name: string, args: readonly unknown[]): void => {
     const { entry } = this;
-    if (entry === undefined || this.planted.size === 0) return;
+    if (entry === undefined || this.planted.size === 0 || isInspecting()) return;
     // The code below calls instrumented methods too.
     this.entry = undefined;
     const bug = [...this.planted].find((each) => each({ name, args }));

@@ -24,6 +24,7 @@ import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { NOTICE_MUTATIONS } from './notice-mutations.mjs';
 import { OVERRIDE_MUTATIONS } from './override-mutations.mjs';
+import { PATH_MUTATIONS } from './path-mutations.mjs';
 import { PLUG_MUTATIONS } from './plug-mutations.mjs';
 import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
@@ -615,6 +616,7 @@ export const ECC_MUTATIONS = [
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
   ...OVERRIDE_MUTATIONS,
+  ...PATH_MUTATIONS,
   ...PLUG_MUTATIONS,
   ...REPLAY_MUTATIONS,
   ...SETTING_MUTATIONS,

@@ -69,6 +69,10 @@ export class MemoryChecker {
       // A segment that is being declared lost has no bytes anywhere.
       if (!segment.isRaw && segment.state !== 'releasing') sums.droppedCount++;
       sums.overheadBytes += segment.bitBytes + SEGMENT_OBJECT_BYTES;
+      // The sums rely on each segment's own charge, which must at least cover its memory.
+      const minBytes = segment.state === 'releasing' ? 0 : segment.bytes.length + SEGMENT_OBJECT_BYTES;
+      if (segment.chargedBytes < minBytes)
+        this.expect(proc, `charge of segment ${segment.number} of partition ${name}`, segment.chargedBytes, minBytes);
       const isOpen = segment.state === 'open';
       // Overrides are not charged in advance.
       const allocatedBytes = segment.heldBytes + segment.bitBytes - (segment.overrides?.heldBytes ?? 0);
