@@ -14,7 +14,7 @@ import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { ECC_MUTATIONS } from '../test/simulator/mutants/ecc-mutations.mjs';
 import { MUTATIONS } from '../test/simulator/mutants/mutations.mjs';
-import { editsOf, sourceWithBug } from '../test/simulator/mutants/planting.mjs';
+import { bundleWith, editsOf, sourceWithBug } from '../test/simulator/mutants/planting.mjs';
 import { ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { ToolError, runCaptured, runMain } from './tooling/run.mjs';
@@ -43,42 +43,15 @@ const RANDOM = 'random';
 MODES[RANDOM] = MODES.directed.filter((mutation) => ECC_MUTATIONS.includes(mutation));
 const CONTROL = 'no bug';
 
-/**
- * Bundles the hunt together with src/, so that modules can be replaced. `mutation` is undefined for the unmodified
- * program.
- */
+/** `mutation` is undefined for the unmodified program. */
 async function buildHunt(mutation, outfile) {
-  const esbuild = await import('esbuild');
   const edits = mutation === undefined ? [] : editsOf(mutation);
   const replaced = new Map();
   for (const edit of edits) {
     const path = join(ROOT, edit.file);
     replaced.set(path, sourceWithBug(mutation.name, edit, replaced.get(path)));
   }
-  const used = new Set();
-  const plugin = {
-    name: 'planted-bug',
-    setup(build) {
-      build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-        const contents = replaced.get(path);
-        if (contents === undefined) return undefined;
-        used.add(path);
-        return { contents, loader: 'ts' };
-      });
-    },
-  };
-  await esbuild.build({
-    absWorkingDir: ROOT,
-    entryPoints: ['test/simulator/mutants/hunt.ts'],
-    outfile,
-    bundle: true,
-    format: 'esm',
-    platform: 'node',
-    target: 'node20',
-    packages: 'external',
-    logLevel: 'warning',
-    plugins: [plugin],
-  });
+  const used = await bundleWith('test/simulator/mutants/hunt.ts', replaced, outfile);
   if (used.size < replaced.size)
     throw new ToolError(`${mutation.name} does not apply: the simulator does not use a file of it.`);
 }

@@ -10,6 +10,9 @@ export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), '..', '..')
 /**
  * Lists the files under `folder`, sorted, as paths from the project root with forward slashes. A missing folder has
  * none.
+ * @param {string} folder
+ * @param {(path: string) => boolean} [matches]
+ * @returns {string[]}
  */
 export function filesUnder(folder, matches = () => true) {
   const absolute = join(ROOT, folder);

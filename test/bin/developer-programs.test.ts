@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-test.each(['fuzz', 'simulate', 'nemesis', 'mutants'])('npm run %s starts, and describes itself', (name) => {
+test.each(['fuzz', 'simulate', 'nemesis', 'mutants', 'mutate'])('npm run %s starts, and describes itself', (name) => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [`bin/${name}.mjs`, '--help'], {
     cwd: ROOT,
     encoding: 'utf8',

@@ -17,6 +17,7 @@ import { type RunReport, runWith } from '../run.js';
 import { Draw } from '../scenario/draw.js';
 import { drawParameters, type Parameters } from '../scenario/parameters.js';
 import { drawRaftParameters } from '../scenario/raft-parameters.js';
+import { failureIn, firstLineOf } from './failures.js';
 
 export interface MutantOutcome {
   readonly caught: boolean;
@@ -45,9 +46,7 @@ async function failureOf(mode: string, seed: number): Promise<string | undefined
     });
   }
   if (mode === 'memory') return new WorkingMemorySimulation(seed).run().then(() => undefined, firstLineOf);
-  const { verdict } = await runCluster(mode, seed);
-  if (verdict.type === 'passed') return undefined;
-  return verdict.type === 'violation' ? verdict.invariant : `${verdict.type}: ${verdict.details.split('\n')[0]}`;
+  return failureIn(await runCluster(mode, seed));
 }
 
 function runCluster(mode: string, seed: number): Promise<RunReport> {
@@ -102,10 +101,6 @@ function thrown(run: () => void): string | undefined {
   } catch (error) {
     return firstLineOf(error);
   }
-}
-
-function firstLineOf(error: unknown): string {
-  return String(error).replace(/\n.*/s, '').slice(0, 120);
 }
 
 async function detectMutant(modes: readonly string[], seeds: readonly number[]): Promise<MutantOutcome> {
