@@ -13,6 +13,7 @@ import { isMessage } from '../../../../src/protocol/programs.js';
 import type { KvReply } from '../../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
 import type { EccCluster } from '../ecc-cluster.js';
+import { inspect } from '../inspection.js';
 
 interface Execution {
   readonly service: PartitionService;
@@ -43,7 +44,7 @@ export class CompletionChecker {
     service.answerFrom = (pending, reply, index, hasCommand) => {
       const execution = this.executions.get(pending);
       if (execution?.service === service)
-        execution.hasLogged = hasCommand && !onlySkipsVersions(pending.request, reply);
+        execution.hasLogged = hasCommand && !onlySkipsVersions(service, pending.request, index);
       answerFrom(pending, reply, index, hasCommand);
     };
   }
@@ -83,19 +84,9 @@ export class CompletionChecker {
   }
 }
 
-/** Returns whether a transaction has logged the empty entries for its steps' versions, and none of them had an effect. */
-function onlySkipsVersions(request: KvRequest, reply: KvReply): boolean {
-  if (request.type !== 'transaction' || reply.type !== 'transaction') return false;
-  return (
-    spareVersionsFor(request.requests) > 0 &&
-    reply.replies?.length === request.requests.length &&
-    reply.replies.every(isWithoutEffect)
-  );
-}
-
-function isWithoutEffect(reply: KvReply): boolean {
-  if (reply.type === 'set') return !reply.applied;
-  if (reply.type === 'delete') return !reply.deleted;
-  if (reply.type === 'expire') return !reply.changed;
-  return ['get', 'inspect', 'rejected'].includes(reply.type);
+/** Returns whether a transaction has logged the empty entries for its steps' versions, and has changed no key. */
+function onlySkipsVersions({ primary }: PartitionService, request: KvRequest, index: number): boolean {
+  if (request.type !== 'transaction' || spareVersionsFor(request.requests) === 0) return false;
+  const lastChangeOf = (key: Uint8Array): number => primary.versions.lastChangeOf(primary.store.partition.keyTag(key));
+  return inspect(() => request.requests.every(({ key }) => lastChangeOf(key) < index));
 }
