@@ -14,7 +14,8 @@ import { buildInstrumented } from './instrument.js';
 import { type Ending, Sweep, type Trial } from './sweep.js';
 
 const IS_WHOLE = process.env.TEST_SWEEP === 'all';
-/** A regular expression that selects the sites of a whole sweep. */
+/** These regular expressions select a part of the whole sweep. */
+const ROUTES = new RegExp(process.env.TEST_SWEEP_ROUTES ?? '');
 const SITES = new RegExp(process.env.TEST_SWEEP_SITES ?? '');
 const SAMPLE_PER_ROUTE = 8;
 const TIMEOUT_MS = (IS_WHOLE ? 10 : 1) * SCENARIO_TIMEOUT_MS;
@@ -60,7 +61,7 @@ async function runTrials(sweep: Sweep, mode: string): Promise<readonly string[]>
   const faults: string[] = [];
   // Each restart takes seconds, and the route makes no difference to it.
   const fatalSites = new Set<string>();
-  for (const [route, cases] of Object.entries(CASES)) {
+  for (const [route, cases] of Object.entries(CASES).filter(([name]) => ROUTES.test(name))) {
     const counts: Partial<Record<Ending, number>> = {};
     for (const trial of await trialsOf(sweep, cases, prng)) {
       if (fatalSites.has(trial.site)) continue;

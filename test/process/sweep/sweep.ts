@@ -33,7 +33,7 @@ const CLOSED = '-closed';
 const SILENT = '-no reply';
 
 const isError = (reply: Decoded | undefined): reply is string => typeof reply === 'string' && reply.startsWith('-');
-const brief = (value: unknown): string => JSON.stringify(value).slice(0, 200);
+const brief = (value: unknown): string => JSON.stringify(value).replace(/v{99,}/, 'v...').slice(0, 200);
 
 export class Sweep {
   private readonly scenario: Scenario;
@@ -126,10 +126,11 @@ export class Sweep {
     const reply = replies.at(-1);
     if (reply === SILENT) return ['the command gets no reply'];
     const reader = await this.connect(2);
-    const answers = await send(reader, words([...swept.reads, 'DEL A B A:0']));
+    // The command of a closed connection may still be running, so the reads are one step.
+    const answers = await send(reader, words(['MULTI', ...swept.reads, 'EXEC', 'DEL A B A:0']));
     reader.close();
-    const state = answers.slice(0, -1);
-    if (answers.some(isError)) return [`the keys are unusable: ${brief(answers)}`];
+    const state = answers.at(-2);
+    if (answers.flat().some(isError)) return [`the keys are unusable: ${brief(answers)}`];
     // After a failed MULTI, the commands run one by one.
     if (isError(replies[swept.commands.indexOf('MULTI')]) && reply !== CLOSED) return [];
     const [isBefore, isAfter] = [isDeepStrictEqual(state, swept.before), isDeepStrictEqual(state, swept.after)];
