@@ -1,8 +1,9 @@
 /**
  * Tests EVAL and related commands on the Redis port, in front of a fake cache that replies when the test tells it to.
  */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
+import { clientWork } from '../../../../src/base/scheduling/scheduler.js';
 import type { Role, User } from '../../../../src/core/cluster/users/users.js';
 import type { KvReply } from '../../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
@@ -57,6 +58,9 @@ describe('a script', () => {
   });
 
   test('of one key may be overtaken by requests for others, and of several keeps its order', async () => {
+    // A busy machine could otherwise end the connection's turn after the first command.
+    const hasTime = vi.spyOn(clientWork, 'hasTime').mockReturnValue(true);
+    onTestFinished(() => hasTime.mockRestore());
     send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
     await arrived(2);
     // The script starts once the rest of the input has been read.
