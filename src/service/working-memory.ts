@@ -238,6 +238,12 @@ export class WorkingMemory {
     this.charge(claim, 0);
   }
 
+  /** Empties the claims of an owner that an internal error may have kept from releasing them (I201). */
+  releaseAll(owner: object): void {
+    const held = [...this.parked, ...STAGES.flatMap((stage) => [...this.accountOf({ stage }).holders])];
+    for (const claim of held) if (claim.owner === owner) this.release(claim);
+  }
+
   /** Names the client on which the claim's end depends, whose deadline runs meanwhile (I68 f). */
   awaitClient(claim: Claim, client: AwaitedClient | undefined): void {
     if (client !== claim.client) claim.stalledMs = -CHECK_MS;

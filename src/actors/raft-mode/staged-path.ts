@@ -201,12 +201,11 @@ export class StagedPath {
       }
     }
     this.release(running);
-    scheduler.soon(() => {
-      if (reservedKey !== undefined) this.deps.reserved.waits.park(pending, reservedKey);
-      else if (needsMemory) this.enqueue(running);
-      else if (!pending.settled) this.deps.route(pending);
-      this.onProgress();
-    });
+    await new Promise<void>((resolve) => scheduler.soon(resolve));
+    if (reservedKey !== undefined) this.deps.reserved.waits.park(pending, reservedKey);
+    else if (needsMemory) this.enqueue(running);
+    else if (!pending.settled) this.deps.route(pending);
+    this.onProgress();
   }
 
   private release({ holder, claim }: Running): void {

@@ -30,6 +30,7 @@ export class ConnectionMemory {
   /** Undefined once the connection has closed. */
   private retained: Map<ChargedItem, number> | undefined = new Map();
   private bufferedBytes = 0;
+  private isAborted = false;
   private unreadTimer: NodeJS.Timeout | undefined;
   private readonly memory: WorkingMemory;
   private readonly client: AwaitedClient;
@@ -64,6 +65,12 @@ export class ConnectionMemory {
     this.releaseInput();
     for (const item of this.retained?.keys() ?? []) this.retain(item, 0);
     this.retained = undefined;
+  }
+
+  /** Releases the claims of its requests too, because some of them may never be answered. */
+  onAborted(): void {
+    this.isAborted = true;
+    this.memory.releaseAll(this);
   }
 
   /** Counts the part of the buffers that needs no claim. */
@@ -157,6 +164,7 @@ export class ConnectionMemory {
       return result;
     } finally {
       (this.finished ??= []).push(claim);
+      if (this.isAborted) this.releaseFinished();
     }
   }
 

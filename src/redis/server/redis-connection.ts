@@ -192,7 +192,7 @@ export class RedisConnection implements ClientConnection {
     this.disconnect();
     this.client.requests.cancel();
     this.client.departed.delete(this.client);
-    for (const slot of this.output.slots) slot.releaseInput();
+    this.client.memory.onAborted();
     // The error may have interrupted the closing itself.
     if (this.socket.closed) queueMicrotask(() => this.guard(() => this.onClosed()));
   }

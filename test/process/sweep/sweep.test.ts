@@ -84,9 +84,10 @@ test.concurrent.for(SHAPES)('requests end truthfully in $mode mode', { timeout: 
     await sweep.settle();
     expect(await runTrials(sweep, shape.mode)).toEqual([]);
     for (const id of scenario.founders) {
-      await scenario.until(`${id} has no request in flight`, async () =>
-        /^dcache_requests_in_flight 0$/m.test(await scenario.metrics(id)),
-      );
+      await scenario.until(`${id} has no request in flight, and no working memory`, async () => {
+        const metrics = await scenario.metrics(id);
+        return /^dcache_requests_in_flight 0$/m.test(metrics) && !/^dcache_working_memory_bytes\S* [^0]/m.test(metrics);
+      });
     }
     const nodes = scenario.founders.map((id) => scenario.node(id));
     for (const node of nodes) node.signal('SIGTERM');

@@ -158,11 +158,14 @@ export class Coordinator {
         const startMs = scheduler.nowMs();
         const home = { ...first, ageMs, isFirstTry: tries === 0 };
         next = await this.attempt(home, batch, timeouts, copyHorizonMs(failedMs), claim);
+        claim?.release();
         failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
         if (next === 'done' && batch.length > 0) queue.onCompleted(scheduler.nowMs());
+      } catch (error) {
+        claim?.release();
+        throw error;
       } finally {
         if (isCounted) transactions.shared.runningBatches--;
-        claim?.release();
         queue.leave();
       }
       if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
