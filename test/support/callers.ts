@@ -61,7 +61,7 @@ export function pendingRequest<Request extends KvRequest>(
   settle: (outcome: KvReply | DcacheError) => void = () => undefined,
 ): PendingRequest<Request> {
   const caller = { onReply: settle, onFailure: settle };
-  const owner = { onSettled: () => undefined, onForwardFailed: () => undefined };
+  const owner = { onSettled: () => undefined, onForwardFailed: () => undefined, maybeExpire: () => undefined };
   const terms = { owner, stage: 'accepted', bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
   return Object.assign(pendingOf(request, caller), terms);
 }

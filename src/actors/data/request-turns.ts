@@ -37,39 +37,47 @@ export class RequestTurns<Pending extends PendingRequest = PendingRequest> {
     let queue = this.queues.size === 0 ? undefined : this.queues.get(pending.clientNumber);
     if (queue === undefined) {
       if (this.work.hasTime()) return false;
-      this.queues.set(pending.clientNumber, (queue = []));
-      this.schedule(pending, queue);
+      this.schedule(pending, (queue = []));
+      this.queues.set(pending.clientNumber, queue);
     }
     let at = queue.length;
     while (at > 0 && queue[at - 1]!.pending.serial > pending.serial) at--;
     queue.splice(at, 0, { pending, run });
-    pending.setQueued(true);
     if (pending.hasDeadline) this.withDeadline++;
+    pending.setQueued(true);
     return true;
   }
 
   takeAll(): Pending[] {
     const all: Pending[] = [];
-    for (const queue of this.queues.values()) while (queue.length > 0) all.push(this.takeFirst(queue).pending);
+    for (const queue of this.queues.values()) for (const { pending } of queue.splice(0)) all.push(pending);
+    this.withDeadline = 0;
+    for (const pending of all) pending.setQueued(false);
     return all;
-  }
-
-  private takeFirst(queue: Turn<Pending>[]): Turn<Pending> {
-    const first = queue.shift()!;
-    first.pending.setQueued(false);
-    if (first.pending.hasDeadline) this.withDeadline--;
-    return first;
   }
 
   private schedule({ request, clientNumber: client }: Pending, queue: Turn<Pending>[]): void {
     this.work.enqueue(commandOf(request, this.engine), () => {
-      while (queue.length > 0 && this.work.hasTime()) {
-        const { pending, run } = this.takeFirst(queue);
-        if (pending.hasDeadline) pending.owner?.maybeExpire(pending);
-        if (!pending.settled) run(pending);
+      try {
+        while (queue.length > 0 && this.work.hasTime()) {
+          const { pending, run } = queue.shift()!;
+          if (pending.hasDeadline) this.withDeadline--;
+          try {
+            pending.setQueued(false);
+            if (pending.hasDeadline) pending.owner?.maybeExpire(pending);
+          } catch (error) {
+            pending.interrupt(error);
+          }
+          if (!pending.settled) run(pending);
+        }
+      } finally {
+        // A list without a task would hold up its client for ever.
+        this.queues.delete(client);
+        if (queue[0] !== undefined) {
+          this.schedule(queue[0].pending, queue);
+          this.queues.set(client, queue);
+        }
       }
-      if (queue[0] === undefined) this.queues.delete(client);
-      else this.schedule(queue[0].pending, queue);
     });
   }
 }

@@ -5,6 +5,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { PlantedBug } from '../../support/planted-bug.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';
 
@@ -70,6 +71,16 @@ test.each(['DISCARD', 'QUIT'])('the memory reservation of an open transaction is
   await client.ask(command);
   client.close();
   await untilFree();
+});
+
+test('an internal error between a large request and its slot leaves no reservation', async () => {
+  const awaitClient = memory.awaitClient.bind(memory);
+  vi.spyOn(memory, 'awaitClient').mockImplementation((claim, awaited) => {
+    if (awaited === undefined) throw new PlantedBug();
+    awaitClient(claim, awaited);
+  });
+  await expect(client.ask('SET', 'large', Buffer.alloc(2 * MIB))).rejects.toThrow();
+  expect(memory.usedBytes).toBe(0);
 });
 
 test('a reply behind a request that waits for memory holds none', async () => {
