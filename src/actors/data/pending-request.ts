@@ -176,6 +176,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
       this.onReplyLost();
       this.errorsOrThrow(error).onRequestError(error);
       this.owner?.onSettled(this);
+      if (!(outcome instanceof DcacheError)) releaseReply(outcome);
     }
   }
 

@@ -32,7 +32,8 @@ export class ExecutionClaim {
 
   /** @throws MemoryNeeded if the attempt would have to wait for this much. */
   onUsage(bytes: number): void {
-    if (this.memory.tryGrow(this.claim, bytes)) return;
+    // The reads of an interrupted attempt may arrive after the release.
+    if (this.claim.bytes === 0 || this.memory.tryGrow(this.claim, bytes)) return;
     this.wantedBytes = Math.max(this.wantedBytes, 2 * bytes);
     throw new MemoryNeeded();
   }

@@ -137,8 +137,8 @@ export class BatchWrites {
   maybeApply(lockset: Lockset): void {
     const { batch, intent } = lockset;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
-    batch.isApplying = true;
     this.scheduleApply({ lockset, batch, intent, indexes: [], maxWrites: Infinity });
+    batch.isApplying = true;
   }
 
   private scheduleApply(applying: ApplyState, delayMs = 0): void {

@@ -209,6 +209,7 @@ class ResponderLink implements LinkProtocol {
       this.onOutcome(settled, outcome);
       release();
     });
+    pending.release = release;
     this.service.ask(this.requester.authContext, request, timeLeftMs, forwarded, pending);
   }
 
@@ -325,6 +326,8 @@ class LinkRequest extends PendingRequest {
   /** The timeout that the requester has sent. */
   readonly requestedMs: number;
   readonly pooled: Uint8Array | undefined;
+  /** Releases the working memory of an upload. */
+  release: (() => void) | undefined = undefined;
   private readonly onOutcome: (pending: LinkRequest, outcome: KvAnswer | DcacheError) => void;
   private readonly link: Link;
 
@@ -354,5 +357,6 @@ class LinkRequest extends PendingRequest {
   /** The requester then resolves its writes, as after any broken link. */
   onReplyLost(): void {
     this.link.close();
+    this.release?.();
   }
 }

@@ -65,4 +65,9 @@ export class LinkDownloads {
     this.claims.get(id)?.();
     this.claims.delete(id);
   }
+
+  /** Releases the claims that an internal error has left without a call. */
+  dropAll(): void {
+    for (const id of this.claims.keys()) this.drop(id);
+  }
 }

@@ -10,7 +10,7 @@ import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../protocol/codecs/answer-codec.js';
 import { pooledValue } from '../../../protocol/pinned-values.js';
 import { mayHaveEffect } from '../../../protocol/programs.js';
-import type { Caller } from '../../../protocol/replies.js';
+import { type Caller, releaseReply } from '../../../protocol/replies.js';
 import { largeValueOf, requestBytes } from '../../../protocol/request-sizes.js';
 import { borrowsValue, type KvRequest } from '../../../protocol/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
@@ -285,6 +285,7 @@ export class RpcClient implements LinkProtocol {
       call.caller.onReply(reply);
     } catch (error) {
       this.failInternally(call, error);
+      releaseReply(reply);
     }
     this.downloads.drop(id);
   }
@@ -356,5 +357,6 @@ export class RpcClient implements LinkProtocol {
       this.endTransfer(call);
       call.caller.onFailure(errorFor(call));
     }
+    this.downloads.dropAll();
   }
 }
