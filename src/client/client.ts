@@ -637,7 +637,7 @@ function createGetOrSet<V>(requester: Requester, { encode, decode }: Keyspace<V>
   const claimTimeoutMs = Math.max(requester.timeoutMs, LIMITS.defaultRequestTimeoutMs);
   return new GetOrSet({
     execute: (request, timeoutMs) => requester.executeOwn(request, timeoutMs),
-    executeUnordered: (request) => requester.executeUnordered(request, claimTimeoutMs),
+    executeUnordered: (request, timeoutMs = claimTimeoutMs) => requester.executeUnordered(request, timeoutMs),
     encode,
     decode,
     onError: (error) => events.emit('error', error),

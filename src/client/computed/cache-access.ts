@@ -12,6 +12,8 @@ type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type
 
 /** Errors of a read that an application bug causes, which computing the value would hide. */
 const CALLER_ERRORS: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'KEY_TOO_LARGE', 'WRONG_TYPE'];
+/** Errors of a set that the next process would meet too, although its reads and claims work. */
+const REFUSALS: readonly ErrorCode[] = ['STORE_FULL', 'VALUE_TOO_LARGE', 'NO_REPLICAS', 'DISK_FULL', 'QUARANTINED'];
 const FIRST_BYTE = { first: 0, last: 0 };
 const UNAVAILABLE = { type: 'unavailable' } as const;
 
@@ -19,7 +21,7 @@ export interface CacheAccessDeps<V> {
   /** Executes a request in call order, without waiting for an unavailable cache. */
   execute<Request extends KvRequest>(request: Request, timeoutMs: number | undefined): Promise<ReplyTo<Request>>;
   /** Executes a get outside that order, because its reply may be held and must not delay a write of its key. */
-  executeUnordered(request: GetRequest): Promise<ReplyTo<GetRequest>>;
+  executeUnordered(request: GetRequest, timeoutMs?: number): Promise<ReplyTo<GetRequest>>;
   readonly encode: (value: V) => Uint8Array;
   /** Takes ownership of `bytes`. */
   readonly decode: (bytes: Uint8Array) => V;
@@ -67,11 +69,12 @@ export class CacheAccess<V> {
     id: number,
     ticket: Ticket,
     isRefresh: boolean,
+    timeoutMs: number | undefined,
   ): Promise<{ readonly finding: Finding<Encoded<V>>; readonly isGranted: boolean }> {
     const claim = { id, durationMs: computeTimeoutMs, version: ticket.type === 'version' ? ticket.version : 0 };
     const get: GetRequest = { type: 'get', key, notesMiss: true, claim, ...(isRefresh && { range: FIRST_BYTE }) };
     try {
-      const reply = await this.deps.executeUnordered(get);
+      const reply = await this.deps.executeUnordered(get, timeoutMs);
       const finding = isRefresh ? ({ type: 'ticket', ticket: ticketOf(reply) } as const) : this.findingOf(reply);
       return { finding, isGranted: reply.isClaimed === true };
     } catch (error) {
@@ -111,9 +114,7 @@ export class CacheAccess<V> {
     } catch (cause) {
       const error = asDcacheError(cause);
       this.deps.onError(error);
-      return error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE'
-        ? { type: 'refused' }
-        : this.notStored(null);
+      return REFUSALS.includes(error.code) ? { type: 'refused' } : this.notStored(null);
     }
   }
 

@@ -239,6 +239,11 @@ export class Computations<Call extends CallPolicy, Result> {
       }
     }
     if (nowMs < deadlineMs) return this.wake(caller, Math.min(nextMs, deadlineMs));
+    // The cache has not said in time that anyone else computes.
+    if (mayCompute && flight.asked?.asker === caller && !flight.isContested) {
+      flight.asked = undefined;
+      return this.start(flight, caller, undefined, nowMs);
+    }
     flight.hasTimedOut = true;
     this.interrupt(caller, 'deadline');
   }
@@ -268,7 +273,8 @@ export class Computations<Call extends CallPolicy, Result> {
       return false;
     }
     const waiters = waitersOf(flight);
-    const [first] = waiters;
+    // Another waiter may have a longer `computeTimeoutMs`, so that it would not compute yet.
+    const first = waiters.includes(asker) ? asker : waiters[0];
     if (first === undefined) return false;
     // The answer is a later read for all that wait, so they follow it to its ticket.
     const target = finding.type === 'ticket' ? this.flightOf(flight.key, finding.ticket) : flight;
@@ -278,7 +284,10 @@ export class Computations<Call extends CallPolicy, Result> {
     // Other processes must not wait for a result that will not be stored.
     const isUsed = starts && isGranted && !flight.key.isOvertaken;
     if (starts) this.start(target, first, isUsed ? claim : undefined, nowMs);
-    else if (finding.type === 'ticket') target.nextClaimMs = claim.askedAtMs + CLAIM_INTERVAL_MS[finding.ticket.type];
+    else if (finding.type === 'ticket') {
+      target.nextClaimMs = claim.askedAtMs + CLAIM_INTERVAL_MS[finding.ticket.type];
+      target.isContested = true;
+    }
     this.advance(target, nowMs);
     return isUsed;
   }

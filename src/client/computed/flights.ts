@@ -66,6 +66,8 @@ export interface Flight<Call> {
   asked: Claim<Call> | undefined;
   /** The earliest time to ask for a claim. */
   nextClaimMs: number;
+  /** Whether a claim has been answered without letting anyone compute. Until then, an answer is due by the deadline. */
+  isContested: boolean;
   /** A claim that outlasts its computation: that of a failed refresh during the pause, or of a loser during the store. */
   kept: Claim<Call> | undefined;
   /** Whether a caller has left at its deadline, so that not all callers can abort. */
@@ -128,6 +130,7 @@ export function newFlight<Call>(key: KeyState<Call>, ticket: Ticket | undefined)
     winner: undefined,
     asked: undefined,
     nextClaimMs: -Infinity,
+    isContested: false,
     kept: undefined,
     hasTimedOut: false,
     computeTimeoutMs: 0,

@@ -149,8 +149,11 @@ export class GetOrSet<V> {
       }
       case 'claim': {
         const { claim, ticket } = effect;
+        const { call, isRefresh } = claim.asker;
+        // A node holds a reply for at most half of its timeout.
+        const timeoutMs = claim.flight.isContested || call.maxWaitMs === Infinity ? undefined : call.maxWaitMs;
         this.claimRequests++;
-        return this.whenDone(cache.claim(claim.asker.call, claim.id, ticket, claim.asker.isRefresh), (answer, now) => {
+        return this.whenDone(cache.claim(call, claim.id, ticket, isRefresh, timeoutMs), (answer, now) => {
           this.claimRequests--;
           rules.onClaimAnswered(claim, answer.finding, answer.isGranted, now);
         });

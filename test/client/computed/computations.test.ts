@@ -135,6 +135,7 @@ test('a failure reaches all waiting callers, unless its own caller has aborted',
 test('a deadline ends the wait for another process, and a claim that nobody needs is released', () => {
   const client = new Client();
   client.call('a', miss('1'), { computeOnce: true, maxWaitMs: 300 });
+  client.answerClaim(miss('1'), false);
   client.pass(300);
   client.answerClaim(miss('1'), true);
   expect([client.answers, client.starters(), client.all('release').length]).toEqual([{ a: 'deadline' }, [], 1]);
@@ -194,4 +195,29 @@ test('closing awaits a computation for its time, and then aborts it and releases
     1,
   ]);
   expect(client.rules.isIdle).toBe(true);
+});
+
+test('a caller computes at its deadline unless the cache has said that another does', () => {
+  const policy = { computeOnce: true, maxWaitMs: 300 };
+  const unanswered = new Client();
+  unanswered.call('a', miss('1'), policy);
+  unanswered.pass(300);
+  expect([unanswered.starters(), unanswered.answers]).toEqual([['a'], {}]);
+
+  const contested = new Client();
+  contested.call('a', miss('1'), policy);
+  contested.answerClaim(miss('1'), false);
+  contested.pass(300);
+  expect([contested.starters(), contested.answers]).toEqual([[], { a: 'deadline' }]);
+});
+
+test('the answer to a claim is judged for its asker, whose computeTimeoutMs may be the shortest', () => {
+  const client = new Client();
+  client.call('running', miss('1'), { computeOnce: true });
+  client.answerClaim(miss('1'), true);
+  client.call('patient', miss('1'), { computeOnce: true, computeTimeoutMs: 60 * TIMEOUT_MS });
+  client.call('impatient', miss('1'), { computeOnce: true });
+  client.pass(TIMEOUT_MS);
+  client.answerClaim({ type: 'unavailable' }, false);
+  expect([client.starters(), client.all('claim').length]).toEqual([['running', 'impatient'], 2]);
 });
