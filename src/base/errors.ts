@@ -296,13 +296,20 @@ export function isInternalError(error: unknown): boolean {
   return !(error instanceof DcacheError) || (error.code === 'INTERNAL' && !error.message.startsWith('internal error'));
 }
 
+const FATAL = '; it has ended a node';
+
 /** Returns the reply to a request that has met a bug (I163). It has no details, because those may quote other data. */
-export function internalFailure(mayHaveApplied: boolean): DcacheError {
+export function internalFailure(mayHaveApplied: boolean, isFatal = false): DcacheError {
   const outcome = mayHaveApplied ? 'the write may or may not have been applied' : 'nothing was changed';
   return new DcacheError(
     mayHaveApplied ? 'INTERNAL' : 'INTERNAL_NOT_APPLIED',
-    `internal error, ${outcome}; \`dcache cluster bug-report\` collects the details`,
+    `internal error, ${outcome}${isFatal ? FATAL : ''}; \`dcache cluster bug-report\` collects the details`,
   );
+}
+
+/** Returns whether the request may have ended its node, so that not even its parts may be sent again (I202). */
+export function isFatalFailure(error: DcacheError): boolean {
+  return error.message.startsWith('internal error') && error.message.includes(FATAL);
 }
 
 /** Returns the message of a thrown value. */

@@ -211,7 +211,9 @@ export class Node {
   fail(error: unknown): void {
     if (this.stopping !== undefined) {
       const isShutdownError = asDcacheError(error).code === 'SHUTTING_DOWN';
-      if (!isShutdownError) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
+      // It may still serve during its handover, and the next node must not get the request either (I202).
+      if (isProgrammingError(error)) this.parts.containment.errors.record(error, 'node');
+      else if (!isShutdownError) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
       return;
     }
     const isBug = isInternalError(error);

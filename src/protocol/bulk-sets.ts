@@ -3,7 +3,7 @@
  * (docs/internals/bulk-sets.md). A sender that gets a refusal sends the sets one by one.
  */
 import { ByteReader } from '../base/byte-reader.js';
-import type { DcacheError, ErrorCode } from '../base/errors.js';
+import { type DcacheError, type ErrorCode, isFatalFailure } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { NO_ITEMS } from '../base/short-lists.js';
 import { THRESHOLDS } from '../base/thresholds.js';
@@ -62,6 +62,6 @@ export function replyToPart(reply: KvReply, position: number): KeyReply | undefi
   return replies?.[replies.length === 1 ? 0 : position];
 }
 
-export function isRefusal({ code }: DcacheError): boolean {
-  return REFUSALS.includes(code);
+export function isRefusal(error: DcacheError): boolean {
+  return REFUSALS.includes(error.code) && !isFatalFailure(error);
 }

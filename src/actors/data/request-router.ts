@@ -178,7 +178,9 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Any request in flight may have caused the error that ends this node, so none is left to be sent to another (I202). */
   private failForGood(): void {
     this.draining = true;
-    this.pending.failAll(({ mayHaveApplied, request }) => internalFailure(mayHaveApplied && mayHaveEffect(request)));
+    this.pending.failAll(({ mayHaveApplied, request }) =>
+      internalFailure(mayHaveApplied && mayHaveEffect(request), true),
+    );
   }
 
   /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */

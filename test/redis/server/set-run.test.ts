@@ -1,6 +1,6 @@
 /** Tests how a connection sends the consecutive sets of a pipeline (I157), in front of a fake cache with one partition. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { DcacheError } from '../../../src/base/errors.js';
+import { DcacheError, internalFailure } from '../../../src/base/errors.js';
 import { keyIn } from '../../../src/protocol/databases.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { type BulkSet, isBulkSet, type KvRequest } from '../../../src/protocol/requests.js';
@@ -126,6 +126,15 @@ test('after a refusal each set gets its own reply, and later commands stay behin
   const info = await client.ask('INFO', 'all');
   expect(info).toMatch(/cmdstat_set:calls=31,.*failed_calls=10/);
   expect(info).toContain('errorstat_OOM:count=10');
+});
+
+test('the sets of a bulk set that may have ended a node are not sent again', async () => {
+  send(...sets(30));
+  await arrived(1);
+  const failure = internalFailure(false, true);
+  received[0]!.fail(failure);
+  expect(await replies(30)).toEqual(new Array<string>(30).fill(`-ERR ${failure.message}\r\n`));
+  expect(received).toHaveLength(1);
 });
 
 test('a bulk set that later commands have followed is not sent again one by one', async () => {

@@ -3,7 +3,7 @@
  * effects do not depend on what the keys hold, so each partition but home locks and prepares in one message.
  */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
+import { DcacheError, isFatalFailure } from '../../../base/errors.js';
 import type { ScriptReply } from '../../../core/store/scripts.js';
 import type { ScriptedTransaction } from '../../../protocol/programs.js';
 import type { KeySnapshot } from '../../locked-keys/key-snapshots.js';
@@ -48,7 +48,8 @@ export class BlindAttempt extends Attempt<BlindAttemptDeps> {
       this.deps.choice.onVotes(true);
     } catch (error) {
       this.deps.choice.onVotes(false);
-      throw error instanceof DcacheError && error.code !== 'INTERNAL' ? new Conflict() : error;
+      const mayRetry = error instanceof DcacheError && error.code !== 'INTERNAL' && !isFatalFailure(error);
+      throw mayRetry ? new Conflict() : error;
     }
   }
 

@@ -11,6 +11,7 @@ import {
   type DcacheError,
   type ErrorCode,
   internalFailure,
+  isFatalFailure,
   isInternalError,
 } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -303,7 +304,7 @@ export class Coordinator {
       if (error instanceof KeyReserved) return batch.length > 1 ? 'separate' : 'reserved';
       let failure = error instanceof Conflict ? undefined : asDcacheError(error);
       if (failure !== undefined && isInternalError(failure)) this.deps.boundary.record(failure);
-      if (failure?.code === 'INTERNAL') failure = internalFailure(mayBeCommitted);
+      if (failure?.code === 'INTERNAL') failure = internalFailure(mayBeCommitted, isFatalFailure(failure));
       if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);
       mayBeCommitted = false;
       if (keepsReplies) keepReplies(batch, []);
@@ -322,7 +323,7 @@ export class Coordinator {
         return 'done';
       }
       if (isTransient) return 'unavailable';
-      return batch.length > 1 ? 'separate' : failAll(batch, failure);
+      return batch.length > 1 && !isFatalFailure(failure) ? 'separate' : failAll(batch, failure);
     } finally {
       this.running.delete(id);
       if (hasPassedGate) gate.passed--;

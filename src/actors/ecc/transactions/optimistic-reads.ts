@@ -7,7 +7,7 @@
  * The programs of one event-loop iteration share their messages, but succeed or fail separately.
  */
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { DcacheError } from '../../../base/errors.js';
+import { DcacheError, isFatalFailure } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
@@ -205,6 +205,7 @@ export class OptimisticReads {
     const { routes, wallMs } = this.deps;
     const [keys, sentAtMs] = [reads.map(({ key }) => key), wallMs()];
     const response = await exchange(routes, requestWith({ type, id: '', token: NO_TOKEN, keys }, keys[0]!), TIMEOUT_MS);
+    if (response instanceof DcacheError && isFatalFailure(response)) throw response;
     if (response instanceof DcacheError) this.failedAtMs.set(node, this.deps.scheduler.nowMs());
     if (response instanceof DcacheError || response.verdict !== 'yes') return [];
     const { body } = response;
