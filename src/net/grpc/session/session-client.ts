@@ -18,7 +18,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { WriteId } from '../../../protocol/write-ids.js';
 import type { KvReply } from '../../../protocol/replies.js';
 import type { KvRequest } from '../../../protocol/requests.js';
-import { isStaged } from '../../../protocol/programs.js';
+import { isStaged, mayHaveEffect } from '../../../protocol/programs.js';
 import { onAbort } from '../../../platform/system/abort-listeners.js';
 import { nowMs, realScheduler, setImmediate } from '../../../platform/system/real-timers.js';
 import type { Topology } from '../../../service/topology.js';
@@ -90,8 +90,8 @@ export class SessionClient {
   private idleProbe: IdleProbe | undefined;
   private probeCall: ClientUnaryCall | undefined;
   private connecting: Promise<void> | undefined;
-  private readonly flushLater = deferredFlush(setImmediate, () => this.flush());
-  private readonly pacer = new BatchPacer(() => this.writeQueue());
+  private readonly flushLater = deferredFlush(setImmediate, () => this.guard(() => this.flush()));
+  private readonly pacer = new BatchPacer(() => this.guard(() => this.writeQueue()));
   private closed = false;
   private readonly onTopology: (topology: Topology) => void;
   private readonly pin: ClusterPin;
@@ -228,6 +228,18 @@ export class SessionClient {
     client?.close();
   }
 
+  /** The boundary of the session's own steps. No other path could carry its requests, so an error fails them all. */
+  private guard(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.onInternalError(error);
+      for (const open of this.calls.select()) this.fail(open, failureOf(open));
+      this.queue.takeAll();
+      if (this.stream !== undefined) this.leave(this.stream, internalFailure(true));
+    }
+  }
+
   private flush(): void {
     const { queue, writer } = this;
     if (writer === undefined) {
@@ -316,7 +328,7 @@ export class SessionClient {
     } finally {
       this.connecting = undefined;
     }
-    this.flush();
+    this.guard(() => this.flush());
   }
 
   /** Each timeout fails the waiting requests, so that they can go elsewhere. */
@@ -353,7 +365,7 @@ export class SessionClient {
     const writer = new SessionWriter({
       stream,
       clusterId: this.pin.id,
-      onDrain: () => this.flush(),
+      onDrain: () => this.guard(() => this.flush()),
       onLastPiece: (id) => this.onLastPiece(id),
     });
     this.writer = writer;
@@ -361,13 +373,13 @@ export class SessionClient {
     this.peer = undefined;
     this.linkVersion = 0;
     const idleProbe = new IdleProbe(client, (stands) => {
-      if (stands) this.flush();
+      if (stands) this.guard(() => this.flush());
       else this.leave(stream, new DcacheError('UNREACHABLE', `${this.address} stopped responding`));
     });
     this.idleProbe = idleProbe;
     let hasResponse = false;
     const openedAtMs = nowMs();
-    stream.on('data', (batch: SessionResponse) => {
+    const onBatch = (batch: SessionResponse): void => {
       idleProbe.onReceived();
       this.calls.onRead();
       this.receivedAtMs = nowMs();
@@ -383,7 +395,8 @@ export class SessionClient {
       for (const id of batch.grants) writer.outgoing.grant(id);
       if (batch.grants.length > 0) writer.writePieces();
       if (batch.closing) this.onClosing(stream);
-    });
+    };
+    stream.on('data', (batch: SessionResponse) => this.guard(() => onBatch(batch)));
     stream.on('error', (error) => {
       const failure = fromGrpcError(error, this.address);
       const { code, message } = failure;
@@ -444,7 +457,7 @@ export class SessionClient {
       if (valueBytes > 0) this.downloads.announce(id, answer, valueBytes, open.request);
       else if (this.settle(open)) open.resolve(answer);
     } catch (error) {
-      this.fail(open, asDcacheError(error));
+      this.onReplyError(open, error);
     }
   }
 
@@ -455,8 +468,15 @@ export class SessionClient {
       const answer = this.downloads.onPiece(id, data);
       if (answer !== undefined && this.settle(open)) open.resolve(answer);
     } catch (error) {
-      this.fail(open, asDcacheError(error));
+      this.onReplyError(open, error);
     }
+  }
+
+  private onReplyError(open: PendingCall, error: unknown): void {
+    if (this.calls.isPending(open)) return this.fail(open, asDcacheError(error));
+    // The session has forgotten the call, so nothing else would end it (I201).
+    open.reject(failureOf(open));
+    throw error;
   }
 
   private onBroken(stream: Stream, reason: string): void {
@@ -521,4 +541,8 @@ export class SessionClient {
     const others = `${this.queue.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
     return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; reduce the concurrency`);
   }
+}
+
+function failureOf({ mayHaveApplied, request }: PendingCall): DcacheError {
+  return internalFailure(mayHaveApplied && mayHaveEffect(request));
 }
