@@ -33,7 +33,10 @@ const CLOSED = '-closed';
 const SILENT = '-no reply';
 
 const isError = (reply: Decoded | undefined): reply is string => typeof reply === 'string' && reply.startsWith('-');
-const brief = (value: unknown): string => JSON.stringify(value).replace(/v{99,}/, 'v...').slice(0, 200);
+const brief = (value: unknown): string =>
+  JSON.stringify(value)
+    .replace(/v{99,}/, 'v...')
+    .slice(0, 200);
 
 export class Sweep {
   private readonly scenario: Scenario;
