@@ -13,7 +13,7 @@ export interface Connection extends CredentialFlags {
 export function splitEndpoints(text: string): string[] {
   if (mayHoldLogin(text)) {
     const login = 'give a login with --user and --password-file';
-    throw new DcacheError('INVALID_ARGUMENT', `--endpoints takes host:port, like 127.0.0.1:7101, and no URL; ${login}`);
+    throw new DcacheError('CONFIG_INVALID', `--endpoints takes host:port, like 127.0.0.1:7101, and no URL; ${login}`);
   }
   return text
     .split(',')
