@@ -71,6 +71,8 @@ async function countResources(socket, sent) {
 }
 
 function ownBytes({ callFrame, selfSize, children }, isCalledByOwn = false) {
+  // The interpreter boxes those of its sums that overflow, which depends on the cluster's random seed.
+  if (callFrame.functionName === 'halfSipHash13') return 0;
   const isOwn = isCalledByOwn || callFrame.url.startsWith(dist);
   return children.reduce((sum, child) => sum + ownBytes(child, isOwn), isOwn ? selfSize : 0);
 }

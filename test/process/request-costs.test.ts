@@ -10,7 +10,7 @@ import { Child } from '../support/child.js';
  * a third as much. Tasks are timers, ticks and write requests, and frames are those between nodes.
  */
 const BOUNDS = {
-  'local GET': { calls: 235, bytes: 3_900, promises: 0, tasks: 0, frames: 0, encodings: 0 },
+  'local GET': { calls: 235, bytes: 3_850, promises: 0, tasks: 0, frames: 0, encodings: 0 },
   'local SET': { calls: 1_320, bytes: 22_800, promises: 0, tasks: 0, frames: 2, encodings: 0 },
   'local EVAL': { calls: 2_410, bytes: 49_000, promises: 9, tasks: 0, frames: 2, encodings: 0 },
   'forwarded GET': { calls: 570, bytes: 11_400, promises: 0, tasks: 0, frames: 2, encodings: 0 },
