@@ -61,18 +61,22 @@ async function runTrials(sweep: Sweep, mode: string): Promise<readonly string[]>
   const faults: string[] = [];
   // Each restart takes seconds, and the route makes no difference to it.
   const fatalSites = new Set<string>();
+  // A request takes a session while a link is down, so a trial may miss a site that another route then reaches.
+  const reached = new Map<string, boolean>();
   for (const [route, cases] of Object.entries(CASES).filter(([name]) => ROUTES.test(name))) {
     const counts: Partial<Record<Ending, number>> = {};
     for (const trial of await trialsOf(sweep, cases, prng)) {
       if (fatalSites.has(trial.site)) continue;
       const verdict = await sweep.run(trial);
       if (verdict.ending === 'node ended') fatalSites.add(trial.site);
+      reached.set(trial.site, reached.get(trial.site) === true || verdict.ending !== 'not reached');
       counts[verdict.ending] = (counts[verdict.ending] ?? 0) + 1;
       faults.push(...verdict.faults);
       if (IS_WHOLE) for (const fault of verdict.faults) console.error(mode, fault);
     }
     if (IS_WHOLE) console.info(mode, route, JSON.stringify(counts));
   }
+  if (IS_WHOLE) console.info(mode, `${[...reached.values()].filter(Boolean).length} of ${reached.size} sites reached`);
   return faults;
 }
 
