@@ -47,7 +47,7 @@ import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
 import { CompletionChecker } from './invariants/completion-checker.js';
-import { wrongTotalOf } from './invariants/counter-checker.js';
+import { blindlyEvictedBytes, wrongTotalOf } from './invariants/counter-checker.js';
 import { DecodabilityChecker } from './invariants/decodability-checker.js';
 import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { LeaseChecker } from './invariants/lease-checker.js';
@@ -118,6 +118,7 @@ export class EccMode implements SimMode, EccCluster {
   readonly powerCuts: PowerCuts;
   readonly flips = new Flips();
   readonly segmentFlips = new SegmentFlips();
+  private readonly blindBytesBefore = blindlyEvictedBytes();
   private readonly reportedLimits = new ReportedLimits();
   private readonly world: World;
   private readonly ecc: EccParameters;
@@ -571,7 +572,8 @@ export class EccMode implements SimMode, EccCluster {
     this.migrations.checkCounts(proc);
     const isReshaped = (this.map.history ?? this.map.reshape) !== undefined;
     const isDamaged = this.losses.hasDeclared || this.world.faults.of('bit flipped in a segment') > 0;
-    const wrong = this.isRandom ? wrongTotalOf(proc, !isReshaped && !isDamaged) : undefined;
+    const excessBytes = blindlyEvictedBytes() - this.blindBytesBefore;
+    const wrong = this.isRandom ? wrongTotalOf(proc, !isReshaped && !isDamaged, excessBytes) : undefined;
     if (wrong !== undefined) this.fail('running totals are exact', wrong);
   }
 

@@ -108,7 +108,10 @@ export class Values {
     store.onFragmentMissing = (version) => this.completeRuns.delete(version);
   }
 
-  /** The bytes of the live values that have a TTL. */
+  /**
+   * The bytes of the live values that have a TTL. It is never too low, so 0 proves that nothing expires. It stays too
+   * high by a fragment that `lru` has evicted while its head, which alone shows the TTL, was not local.
+   */
   get expiringBytes(): number {
     return this.expiringBytesTotal;
   }

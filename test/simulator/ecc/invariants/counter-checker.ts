@@ -8,26 +8,43 @@ import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-in
 import { PAGE_BYTES } from '../../../../src/core/store/segments/layout.js';
 import { isKeyRecord, RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import { Values } from '../../../../src/core/store/segments/values.js';
 import type { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { databaseOf } from '../../../../src/protocol/databases.js';
 import type { EccProcess } from '../ecc-process.js';
 
-type Total = readonly [name: string, reported: number, counted: number];
+type Total = readonly [name: string, reported: number, counted: number, excess?: number];
+
+let blindBytes = 0;
+// oxlint-disable-next-line typescript/unbound-method
+const { removeFragment } = Values.prototype;
+Values.prototype.removeFragment = function (fragment, reason): void {
+  if (reason === 'evict') blindBytes += fragment.sizeBytes;
+  removeFragment.call(this, fragment, reason);
+};
+
+/** Returns the bytes of all fragments that have been evicted without their heads, in this and earlier runs. */
+export function blindlyEvictedBytes(): number {
+  return blindBytes;
+}
 
 /**
  * Describes the first wrong total.
  * @param areKeysExact False after a loss, a flipped bit or a reshape, which leave the counts of keys approximate.
+ * @param excessBytes By how much `Values.expiringBytes` may be too high.
  */
-export function wrongTotalOf(proc: EccProcess, areKeysExact: boolean): string | undefined {
+export function wrongTotalOf(proc: EccProcess, areKeysExact: boolean, excessBytes: number): string | undefined {
   const totals = proc.memory === undefined ? [] : totalsOfPool(proc.memory.pool);
   for (const { replica, position, state } of proc.states()) {
     totals.push(totalOfLog(state.log));
     const primary = replica.primary(position);
     // Its getter has side effects. After an internal error, it computes its totals anew before it serves again (I164).
     const store = primary?.['phase'] === 'running' ? primary['newest']?.segments : undefined;
-    if (areKeysExact && store?.partition.table.droppedCount === 0) totals.push(...totalsOfKeys(store));
+    if (areKeysExact && store?.partition.table.droppedCount === 0) totals.push(...totalsOfKeys(store, excessBytes));
   }
-  const wrong = totals.find(([, reported, counted]) => reported !== counted);
+  const wrong = totals.find(
+    ([, reported, counted, excess = 0]) => !(reported >= counted && reported <= counted + excess),
+  );
   return wrong && `${proc.host}, ${wrong[0]}: reported ${wrong[1]}, counted ${wrong[2]}`;
 }
 
@@ -58,7 +75,7 @@ function totalsOfPool(pool: SlabPool): Total[] {
   ];
 }
 
-function totalsOfKeys({ partition, values }: SegmentStore): Total[] {
+function totalsOfKeys({ partition, values }: SegmentStore, excessBytes: number): Total[] {
   const [cursor, record] = [new IndexCursor(), new RecordView()];
   let [keys, otherDbKeys, expiringBytes] = [0, 0, 0];
   for (let more = partition.index.seek(cursor, FIRST_TAG); more; more = partition.index.advance(cursor)) {
@@ -71,6 +88,6 @@ function totalsOfKeys({ partition, values }: SegmentStore): Total[] {
   return [
     ['keys', values.keyCount, keys],
     ['keys of other databases', sumOf(values.otherDbKeys), otherDbKeys],
-    ['bytes with a TTL', values.expiringBytes, expiringBytes],
+    ['bytes with a TTL', values.expiringBytes, expiringBytes, excessBytes],
   ];
 }
