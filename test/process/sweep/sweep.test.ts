@@ -7,7 +7,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { planRoute } from '../../../src/redis/exec/plan-route.js';
 import { seedOf } from '../../support/seeds.js';
-import { runScenario, SCENARIO_TIMEOUT_MS } from '../harness.js';
+import { runScenario, type Scenario, SCENARIO_TIMEOUT_MS } from '../harness.js';
 import { WITH_AGENT } from './agents.js';
 import { CASES, type SweptCase } from './cases.js';
 import { buildInstrumented } from './instrument.js';
@@ -80,6 +80,12 @@ async function runTrials(sweep: Sweep, mode: string): Promise<readonly string[]>
   return faults;
 }
 
+/** Returns the metrics that show requests in flight or their working memory. */
+async function heldBy(scenario: Scenario, id: string): Promise<readonly string[]> {
+  const lines = (await scenario.metrics(id)).match(/^dcache_(requests_in_flight|working_memory_bytes)\b.*/gm) ?? [];
+  return lines.length === 0 ? ['no metrics'] : lines.filter((line) => !line.endsWith(' 0'));
+}
+
 test.concurrent.for(SHAPES)('requests end truthfully in $mode mode', { timeout: TIMEOUT_MS }, (shape) =>
   runScenario(async (scenario) => {
     scenario.programOf = () => program;
@@ -87,12 +93,7 @@ test.concurrent.for(SHAPES)('requests end truthfully in $mode mode', { timeout: 
     const sweep = new Sweep(scenario);
     await sweep.settle();
     expect(await runTrials(sweep, shape.mode)).toEqual([]);
-    for (const id of scenario.founders) {
-      await scenario.until(`${id} has no request in flight, and no working memory`, async () => {
-        const metrics = await scenario.metrics(id);
-        return /^dcache_requests_in_flight 0$/m.test(metrics) && !/^dcache_working_memory_bytes\S* [^0]/m.test(metrics);
-      });
-    }
+    for (const id of scenario.founders) await expect.poll(() => heldBy(scenario, id), { message: id }).toEqual([]);
     const nodes = scenario.founders.map((id) => scenario.node(id));
     for (const node of nodes) node.signal('SIGTERM');
     for (const node of nodes) expect((await node.exited).exitCode, node.tail).toBe(0);

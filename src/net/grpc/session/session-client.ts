@@ -236,6 +236,7 @@ export class SessionClient {
       this.onInternalError(error);
       for (const open of this.calls.select()) this.fail(open, failureOf(open));
       this.queue.takeAll();
+      this.downloads.releaseClaims();
       if (this.stream !== undefined) this.leave(this.stream, internalFailure(true));
     }
   }
@@ -473,6 +474,7 @@ export class SessionClient {
   }
 
   private onReplyError(open: PendingCall, error: unknown): void {
+    if (!(error instanceof DcacheError)) this.downloads.releaseClaims();
     if (this.calls.isPending(open)) return this.fail(open, asDcacheError(error));
     // The session has forgotten the call, so nothing else would end it (I201).
     open.reject(failureOf(open));

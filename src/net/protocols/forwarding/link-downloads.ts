@@ -69,5 +69,6 @@ export class LinkDownloads {
   /** Releases the claims that an internal error has left without a call. */
   dropAll(): void {
     for (const id of this.claims.keys()) this.drop(id);
+    this.downloads.releaseClaims();
   }
 }

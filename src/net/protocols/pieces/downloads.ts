@@ -92,6 +92,11 @@ export class Downloads {
     return joined;
   }
 
+  /** Releases the claims that an internal error has left without a download (I201). */
+  releaseClaims(): void {
+    this.memory?.releaseAll(this);
+  }
+
   drop(id: number): void {
     const download = this.downloads.get(id);
     if (download === undefined) return;
