@@ -86,14 +86,15 @@ async function heldBy(scenario: Scenario, id: string): Promise<readonly string[]
   return lines.length === 0 ? ['no metrics'] : lines.filter((line) => !line.endsWith(' 0'));
 }
 
-test.concurrent.for(SHAPES)('requests end truthfully in $mode mode', { timeout: TIMEOUT_MS }, (shape) =>
+test.concurrent.for(SHAPES)('requests end truthfully in $mode mode', { timeout: TIMEOUT_MS }, (shape, context) =>
   runScenario(async (scenario) => {
     scenario.programOf = () => program;
     await scenario.startAll({ 'max-memory': '200mb' });
     const sweep = new Sweep(scenario);
     await sweep.settle();
     expect(await runTrials(sweep, shape.mode)).toEqual([]);
-    for (const id of scenario.founders) await expect.poll(() => heldBy(scenario, id), { message: id }).toEqual([]);
+    for (const id of scenario.founders)
+      await context.expect.poll(() => heldBy(scenario, id), { message: id }).toEqual([]);
     const nodes = scenario.founders.map((id) => scenario.node(id));
     for (const node of nodes) node.signal('SIGTERM');
     for (const node of nodes) expect((await node.exited).exitCode, node.tail).toBe(0);
