@@ -14,6 +14,7 @@ import type { Workload } from './workload.js';
 const CLIENTS = 2;
 const KEYS = 16;
 const DAY_MS = 86_400_000;
+const EXPIRE_SECOND_KEY = "return redis.call('PEXPIRE', KEYS[2], ARGV[1])";
 
 export const TTLS: Workload = {
   name: 'TTLs',
@@ -152,7 +153,11 @@ class TtlClient {
     const script = "return redis.call('EXISTS', KEYS[1]) == 1 and redis.call('APPEND', KEYS[1], ARGV[1]) or 0";
     const changes: readonly Step[] = [
       {
-        words: ['PEXPIRE', key, `${ttlMs}`],
+        // The coordinator of a script across partitions computes the time, and the key's primary may have another clock.
+        words:
+          before !== undefined && before.value.length % 2 === 0
+            ? ['EVAL', EXPIRE_SECOND_KEY, '2', `${this.prefix}home`, key, `${ttlMs}`]
+            : ['PEXPIRE', key, `${ttlMs}`],
         ifMissing: 0,
         onFound: (held, _, sentMs) => ({ ...held, expiry: this.after(sentMs, ttlMs) }),
       },
