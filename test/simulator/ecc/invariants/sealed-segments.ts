@@ -33,8 +33,10 @@ export class SealedSegments {
       this.lastIndexSeen.set(state, state.log.lastIndex);
       for (const segment of state.store.table.all()) {
         if (!segment.isShard || !segment.isRaw) continue;
-        const key = keyOf(name, segment.number, segment.checksum);
-        if (!this.copies.has(key)) this.copies.set(key, segment.bytes.slice(0, segment.length));
+        const { number, checksum } = segment;
+        // A bit may have flipped while the entry that made the segment was still open.
+        if (this.find(name, number, checksum) === undefined)
+          this.addIfIntact(name, number, checksum, segment.bytes.slice(0, segment.length));
       }
       for (const predecessor of state.store.predecessors.all()) {
         const { number, checksum } = predecessor.segment;
