@@ -19,7 +19,7 @@ export function detach<Result>(
         onError(error);
       }
     });
-  // oxlint-disable-next-line dcache/no-dropped-promises
+  // oxlint-disable-next-line dcache/no-dropped-promises -- This is the one place that the rule leaves.
   work?.then(finish, onError);
 }
 

@@ -16,7 +16,7 @@ import type { EccProcess } from '../ecc-process.js';
 type Total = readonly [name: string, reported: number, counted: number, excess?: number];
 
 let blindBytes = 0;
-// oxlint-disable-next-line typescript/unbound-method
+// oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver.
 const { removeFragment } = Values.prototype;
 Values.prototype.removeFragment = function (fragment, reason): void {
   if (reason === 'evict') blindBytes += fragment.sizeBytes;
