@@ -22,6 +22,8 @@ import type { ScratchSpace } from '../scratch/scratch.js';
 import { badFormat, DumpReader, decodePackedList, lengthBytes } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
+export const IDEMPOTENCY_DROPPED = 'the idempotency records of XADD IDMP are dropped';
+
 export interface DecodeOptions {
   readonly scratch: ScratchSpace;
   /** Receives a description of what the store's form cannot keep. */
@@ -76,8 +78,7 @@ export function* readStream(body: DumpReader, type: number, { scratch, onChange 
     for (const _ of reading) yield* [undefined, ...fields.takeReady()];
     yield* fields.takeReady();
   }
-  if (type >= STREAM_TYPES.withProducers && (yield* skipProducers(body)) > 0)
-    onChange('the idempotency records of XADD IDMP are dropped');
+  if (type >= STREAM_TYPES.withProducers && (yield* skipProducers(body)) > 0) onChange(IDEMPOTENCY_DROPPED);
   body.expectEnd();
   stream.save();
   yield* fields.takeAll();

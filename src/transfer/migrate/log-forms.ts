@@ -33,6 +33,14 @@ export function isNoOp(args: readonly Buffer[]): boolean {
   return (options.has('idmp') || options.has('idmpauto')) && wordAt(args, end) === '*';
 }
 
+/** Returns whether a logged command makes a record by which Redis 8 recognizes a repeated XADD. dcache keeps none. */
+export function addsIdempotencyRecord(args: readonly Buffer[]): boolean {
+  const name = wordAt(args, 0);
+  if (name !== 'xadd') return name === 'xidmprecord';
+  const { options, end } = streamOptionsIn(args);
+  return (options.has('idmp') || options.has('idmpauto')) && wordAt(args, end) !== '*';
+}
+
 export function toClientCommand(args: readonly Buffer[]): readonly Buffer[] {
   switch (wordAt(args, 0)) {
     case 'xadd':

@@ -11,10 +11,11 @@ import type { OmissionReport } from '../../base/omission-report.js';
 import { DATABASES, keyIn } from '../../protocol/databases.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import { hasArity } from '../../redis/definition/command.js';
+import { IDEMPOTENCY_DROPPED } from '../../redis/rdb/dump-streams.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import { extractKeys } from '../../redis/spec/key-arguments.js';
 import type { RedisCall } from '../redis-source/connection.js';
-import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
+import { addsIdempotencyRecord, isNoOp, toClientCommand, wordAt } from './log-forms.js';
 import { restorableDump } from './restorable-dump.js';
 import type { WriterRules } from './server-rules.js';
 import { ANY_NODE, isTransient, Target } from './target.js';
@@ -85,6 +86,8 @@ export class Replayer {
     const writes: Write[] = [];
     for (const { args, endOffset } of commands) {
       const name = wordAt(args, 0);
+      if (addsIdempotencyRecord(args) && this.targetOf(this.database) !== undefined)
+        this.deps.leftOut.add('metadata', args[1] ?? Buffer.alloc(0), IDEMPOTENCY_DROPPED);
       if (name === 'select') this.database = Number(wordAt(args, 1));
       else if (name === 'multi') this.transaction = [];
       else if (name === 'exec') {

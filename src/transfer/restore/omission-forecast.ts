@@ -3,9 +3,10 @@ import { type Omission, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
 import { DATABASES } from '../../protocol/databases.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
+import { IDEMPOTENCY_DROPPED } from '../../redis/rdb/dump-streams.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import type { RdbEntry } from '../../redis/rdb/read-rdb.js';
-import { isFraming, isNoOp, toClientCommand, wordAt } from '../migrate/log-forms.js';
+import { addsIdempotencyRecord, isFraming, isNoOp, toClientCommand, wordAt } from '../migrate/log-forms.js';
 import { WriterRules } from '../migrate/server-rules.js';
 import { recordOf } from './load-rdb.js';
 import type { TransferHost } from '../host.js';
@@ -31,6 +32,8 @@ export class OmissionForecast {
     const { args } = command;
     const [name, key] = [wordAt(toClientCommand(args), 0), args[1] ?? Buffer.alloc(0)];
     if (name === 'select') this.database = Number(wordAt(args, 1));
+    if (addsIdempotencyRecord(args) && this.database < DATABASES)
+      this.leftOut.add('metadata', key, IDEMPOTENCY_DROPPED);
     if (isFraming(args) || isNoOp(args)) return;
     if (this.database >= DATABASES) this.leftOut.add('database', key, `a write to database ${this.database}`);
     else if (COMMANDS.has(name)) this.rules.translate(command);

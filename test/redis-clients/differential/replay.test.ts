@@ -30,6 +30,19 @@ const SERVERS: readonly (readonly [name: string, program: string | undefined, fa
 ];
 const FLAGS = '--appendonly yes --repl-diskless-sync-delay 0 --stream-node-max-entries 2';
 
+interface Reported {
+  readonly omissions?: readonly { readonly named: readonly { readonly reason: string }[] }[];
+}
+
+/** The workloads of Redis 8 make idempotency records, which dcache reports as left out. */
+const allowedFor = (families: readonly Family[]): string[] =>
+  families.includes('redis8') ? ['--allow', 'metadata'] : [];
+
+function expectNoOtherOmission({ omissions = [] }: Reported): void {
+  const reasons = omissions.flatMap(({ named }) => named.map(({ reason }) => reason));
+  expect(reasons.filter((reason) => !reason.includes('XADD IDMP'))).toEqual([]);
+}
+
 interface Source {
   readonly address: string;
   readonly url: string;
@@ -81,8 +94,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     return stdout;
   }
 
-  async function follow({ url }: Source): Promise<Child> {
-    const args = ['migrate', '--from', url, '--follow', '--replace', '--json'];
+  async function follow({ url }: Source, ...flags: string[]): Promise<Child> {
+    const args = ['migrate', '--from', url, '--follow', '--replace', '--json', ...flags];
     const child = new Child('migrate', [DCACHE, ...args, '--endpoints', cluster.endpoints.join(',')], {
       cwd: cluster.folder,
     });
@@ -91,10 +104,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     return child;
   }
 
-  async function cutOver(child: Child): Promise<unknown> {
+  async function cutOver(child: Child): Promise<Reported> {
     child.signal('SIGINT');
     expect((await child.exited).exitCode, child.output).toBe(0);
-    return JSON.parse(child.stdout);
+    return JSON.parse(child.stdout) as Reported;
   }
 
   /** Both sides remove expired fields in the background, and a hash counts as a key until then. */
@@ -112,18 +125,20 @@ describe.each(SHAPES)('in %s', (_, shape) => {
         await source.client.bgrewriteaof();
         await until('the AOF is empty', async () => (await source.client.info()).includes('aof_rewrite_in_progress:0'));
         await runWorkload(source, seed, families);
-        await dcache('restore', join(directory, 'appendonlydir'), '--replace');
+        const aof = join(directory, 'appendonlydir');
+        const result = await dcache('restore', aof, '--replace', '--json', ...allowedFor(families));
+        expectNoOtherOmission(JSON.parse(result) as Reported);
         await expectEqual(source);
       }
     });
 
     test(`following ${name} late reproduces its data`, needsServer(program), async () => {
       const source = await startSource(program);
-      const child = await follow(source);
+      const child = await follow(source, ...allowedFor(families));
       child.signal('SIGSTOP');
       await runWorkload(source, seedOf(SEEDS.length + 1), families);
       child.signal('SIGCONT');
-      await cutOver(child);
+      expectNoOtherOmission(await cutOver(child));
       await expectEqual(source);
     });
   }

@@ -296,6 +296,20 @@ test('RESTORE refuses a stream whose state it cannot keep, and a replay reports 
   expect(await target.xlen('s')).toBe(2);
 });
 
+test.each(['XADD s IDMP producer first 1-1 f v', 'XIDMPRECORD s producer first 1-1'])(
+  'a replay reports the idempotency record of %s',
+  async (logged) => {
+    const file = fileOf(request(...logged.split(' ')));
+    await target.set('kept', 'v');
+    expect(await expectExit(6, ['restore', file, '--replace'])).toContain('XADD IDMP');
+    expect(await target.get('kept')).toBe('v');
+    await target.flushall();
+    expect(await expectExit(6, ['kv', 'load', file])).toContain('XADD IDMP');
+    await expectExit(0, ['restore', file, '--replace', '--allow', 'metadata']);
+    expect(await target.xlen('s')).toBe(logged.startsWith('XADD') ? 1 : 0);
+  },
+);
+
 test('a merged AOF neither builds on existing keys nor flushes them', async () => {
   await target.mset('n', '10', 'other', 'x');
   await expectExit(0, ['kv', 'load', fileOf(aofOf('incr n'))]);
