@@ -89,14 +89,14 @@ export class SegmentFlips {
 
   /** Runs after each event-loop iteration of the node. */
   check(proc: EccProcess): void {
-    for (const flip of this.flips) {
+    // A node that is out of its group retains its segments, and may return with a corrupt one.
+    for (const flip of this.history) {
       if (flip.proc !== proc) continue;
       const segment = proc.state(flip.group, flip.position)?.store.table.maybe(flip.number);
       const isSame = segment !== undefined && segment.state !== 'open' && segment.checksum === flip.checksum;
       const isUnrepaired = isSame && (segment.isRaw ? segment.bytes[flip.at] === flip.wrong : !flip.isCache);
-      if (isUnrepaired) continue;
-      this.flips.delete(flip);
-      if (isSame) this.repairedCount++;
+      if (isUnrepaired && segment.isRaw) this.flips.add(flip);
+      if (!isUnrepaired && this.flips.delete(flip) && isSame) this.repairedCount++;
     }
   }
 
