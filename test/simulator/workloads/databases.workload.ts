@@ -11,7 +11,7 @@ import { keyIn } from '../../../src/protocol/databases.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
 import type { WasDisturbed } from '../disturbances.js';
-import { commandsRequest } from '../transaction-clients.js';
+import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import type { WorkloadRun } from './workload-run.js';
 import type { Workload } from './workload.js';
 
@@ -47,6 +47,8 @@ class DatabaseChecker {
   private readonly wasDisturbed: WasDisturbed;
   /** The names of the clients whose value exists. */
   private readonly started = new Set<string>();
+  /** The clients of which a move has had an unknown outcome, and may take effect between two reads. */
+  private readonly inDoubt = new Set<string>();
   private flushes = 0;
 
   constructor(run: WorkloadRun) {
@@ -62,19 +64,21 @@ class DatabaseChecker {
       this.started.add(client);
     } else if (prng.chance(1, 3)) await this.flush(client, ask);
     else {
-      await this.move(prng.pick(keys), prng.pick(keys), prng.chance(1, 2), ask);
+      await this.move(client, prng.pick(keys), prng.pick(keys), prng.chance(1, 2), ask);
       const found = await Promise.all(keys.map((key) => ask({ type: 'get', key })));
       if (this.wasDisturbed(`value of ${client}`) || found.some(exists)) return;
+      if (this.inDoubt.has(client) && (await existsAny(keys, ask))) return;
       this.run.fail('a key that moves is always there', `the value of ${client} is in no database`);
     }
   }
 
-  private async move(from: Buffer, to: Buffer, replaces: boolean, ask: Ask): Promise<void> {
+  private async move(client: string, from: Buffer, to: Buffer, replaces: boolean, ask: Ask): Promise<void> {
     try {
       await ask(commandsRequest([from, to], [[replaces ? 'rename' : 'renamenx', toLatin1(from), toLatin1(to)]], false));
       if (!from.equals(to)) this.run.world.reach.count('keys moved between databases');
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error; // The value is in one of the two databases either way.
+      if (error.outcome === 'unknown') this.inDoubt.add(client);
     }
   }
 
@@ -90,6 +94,12 @@ class DatabaseChecker {
 
 function setOf(key: Uint8Array): KvRequest {
   return { type: 'set', key, value: Buffer.from('here'), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
+}
+
+/** Reads all keys in one atomic step. */
+async function existsAny(keys: readonly Buffer[], ask: Ask): Promise<boolean> {
+  const answer = await ask(commandsRequest(keys, [['exists', ...keys.map((key) => toLatin1(key))]], true));
+  return answer.type === 'transaction' && Number(repliesIn(answer)[0]) > 0;
 }
 
 function exists(answer: KvAnswer): boolean {
