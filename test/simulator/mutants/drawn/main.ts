@@ -18,13 +18,13 @@ const HERE = 'test/simulator/mutants/drawn';
 const CANDIDATES_PER_MUTATION = 1.5;
 const LIMITS = { silenceMs: 20_000, totalMs: 240_000 };
 
-const USAGE = `npm run mutate -- --draw N [flags]
+const USAGE = `npm run mutate -- [flags]
 
 Draws small mutations from the code that random runs reach in ${FOLDERS.join(', ')},
 and reports which of them those runs catch. A round keeps its build and its progress in .test-runs/mutations/, so the
 same command continues it, whatever has been edited since. Delete its folder to start again.
 
-  --draw N       the seed of the draw
+  --draw N       the seed of the draw, which is required without --only
   --count N      how many mutations (60)
   --seeds N      how many seeds of the simulator each must survive (100)
   --only ID,ID   these mutations instead of drawn ones, in a round of their own
