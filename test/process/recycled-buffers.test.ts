@@ -134,8 +134,11 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
   test('a client that does not read a value which has grown by appends pins none of its segments', async () => {
     const writer = await connect(0);
     const pages = Array.from({ length: 80 }, () => newValue(16 * KIB));
-    for (const page of pages) {
-      writer.send(Buffer.concat([request('APPEND', '{a}log', page), request('SET', '{a}other', newValue(60 * KIB))]));
+    // The values in between stay live, or cleaning could pack the pages, which may then be sent in place (I120 d).
+    for (const [i, page] of pages.entries()) {
+      writer.send(
+        Buffer.concat([request('APPEND', '{a}log', page), request('SET', `{a}other${i}`, newValue(60 * KIB))]),
+      );
       expect([(await writer.reply())[0], await writer.reply()]).toEqual([':', '+OK\r\n']);
     }
     const [pins, unpins] = [vi.spyOn(SlabPool.prototype, 'pin'), vi.spyOn(SlabPool.prototype, 'unpin')];
