@@ -19,7 +19,7 @@ export function detach<Result>(
         onError(error);
       }
     });
-  // oxlint-disable-next-line dcache/no-dropped-promises -- This is the one place that the rule leaves.
+  // oxlint-disable-next-line dcache/no-dropped-promises -- Every other module drops its promises through this call.
   work?.then(finish, onError);
 }
 
