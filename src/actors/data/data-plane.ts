@@ -102,13 +102,15 @@ export interface DataStats {
   readonly deferredBytes?: number;
   /** Bytes by purpose: STORE_BYTES in raft mode, ECC_BYTES in ecc mode. The names and their order never change. */
   readonly bytesFor: Readonly<Record<string, number>>;
+  /** The size of the parity shards that are on disk and not in memory, and so not part of `bytes`. Ecc mode only. */
+  readonly parityDiskBytes?: number;
 }
 
 /**
  * The memory categories of a node in ecc mode:
  * - `live` and `dead`: current and obsolete records in the raw segments that it keeps as primary;
  * - `index`: the indexes of all its partitions;
- * - `parity`: parity shards;
+ * - `parity`: the parity shards that are in memory;
  * - `tail`: replicas of other nodes' open segments, and the log behind them;
  * - `other`: segment tables, unused ends of segments, rebuilt segments and spare blocks.
  */

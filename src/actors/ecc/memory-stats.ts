@@ -43,7 +43,9 @@ export function statsOf(
   const { live, dead, index, parity, tail } = bytesFor;
   const bytes = memory?.heldBytes ?? 0;
   const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
-  return { keys, isTakingOver, bytes, deferredBytes: Math.floor(memory?.deferredBytes ?? 0), bytesFor: reported };
+  const deferredBytes = Math.floor(memory?.deferredBytes ?? 0);
+  const parityDiskBytes = 0;
+  return { keys, isTakingOver, bytes, deferredBytes, bytesFor: reported, parityDiskBytes };
 }
 
 export function writableOf(
