@@ -366,6 +366,12 @@ export const METRICS = {
     help: 'Memory of the store, by use: live and dead values, index, and others. The classes add up to the total.',
     labels: ['for'],
   },
+  parityDiskBytes: {
+    type: 'gauge',
+    name: 'dcache_parity_disk_bytes',
+    help: 'Parity shards that are on disk and not in memory; ecc mode.',
+    labels: [],
+  },
   residentMemory: {
     type: 'gauge',
     name: 'dcache_resident_memory_bytes',

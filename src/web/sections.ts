@@ -67,13 +67,17 @@ const COLUMNS: readonly GlossaryTerm[] = [
     'hits',
     'keys',
   ] as const),
-  ...(['memory', 'saving', 'resident', 'writable', 'uptime', 'release'] as const),
+  ...(['memory', 'saving', 'resident', 'parity on disk', 'writable', 'uptime', 'release'] as const),
 ];
 const ECC_COLUMNS: readonly GlossaryTerm[] = ['primaries', 'groups'];
 
 export function nodes(overview: Pick<Overview, 'nodes' | 'mode' | 'total' | 'now'>): readonly Child[] {
   const hasFlushes = overview.nodes.some(({ latency }) => latency?.flushMs !== undefined);
-  const omitted = [...(overview.mode === 'ecc' ? [] : ECC_COLUMNS), ...(hasFlushes ? [] : ['flush'])];
+  const omitted = [
+    ...(overview.mode === 'ecc' ? [] : ECC_COLUMNS),
+    ...(hasFlushes ? [] : ['flush']),
+    ...(overview.total.parityDiskBytes > 0 ? [] : ['parity on disk']),
+  ];
   const columns = COLUMNS.filter((word) => !omitted.includes(word));
   const rows = overview.nodes.map((node) => columns.map((column) => cellOf(node, column)));
   const total = columns.map((column) => totalOf(overview, column));
@@ -114,6 +118,8 @@ function cellOf(node: NodeOverview, column: GlossaryTerm): Child {
       return node.savedBytes === null ? '–' : formatBytes(node.savedBytes);
     case 'resident':
       return presentResident(node.residentBytes);
+    case 'parity on disk':
+      return formatBytes(node.parityDiskBytes);
     case 'writable':
       return percent(node.writableShare ?? null);
     case 'uptime':
@@ -147,6 +153,8 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
       return formatBytes(total.savedBytes);
     case 'resident':
       return presentResident(total.residentBytes);
+    case 'parity on disk':
+      return formatBytes(total.parityDiskBytes);
     case 'writable':
       return percent(total.writableShare ?? null);
     default:

@@ -175,7 +175,8 @@ export interface MemoryStats {
   /** The size of one copy of these entries' keys and values. */
   readonly payloadBytes: number;
   /**
-   * The theoretical minimum for any code with these parameters: n/k × payload in ecc mode, n × payload in raft mode.
+   * The theoretical minimum for any code with these parameters: n/k × payload in ecc mode, less the parity that is on
+   * disk, and n × payload in raft mode.
    */
   readonly floorBytes: number;
   /** The memory that full replication would need to tolerate as many failures: (tolerates + 1) × payload. */

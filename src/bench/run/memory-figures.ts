@@ -1,5 +1,6 @@
 /** Measures the memory that a cluster holds for a benchmark's entries, next to the theoretical minimum. */
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { parityDiskBytesOf } from '../../service/reports/status/parity.js';
 import { residentBytesOf } from '../measure/proc.js';
 import type { MemoryStats, TargetDescription } from '../report/run-report.js';
 import { KEY_BYTES } from '../workload/entries.js';
@@ -37,7 +38,7 @@ export async function settledMemory(
   return {
     entries,
     payloadBytes,
-    ...boundsOf(target.description, payloadBytes),
+    ...boundsOf(target.description, payloadBytes, parityOnDisk(report) - parityOnDisk(base)),
     storeBytes: bytesOf(report) - bytesOf(base),
     storeBytesFor: bytesForOf(report, base),
     residentBytes: pids.length === 0 ? null : residentBytesOf(pids),
@@ -47,13 +48,19 @@ export async function settledMemory(
 function boundsOf(
   { mode, nodes, k, m, tolerates }: TargetDescription,
   payloadBytes: number,
+  parityDiskBytes: number,
 ): Pick<MemoryStats, 'floorBytes' | 'replicationBytes'> {
   const copies = mode === 'ecc' && k !== undefined && m !== undefined ? (k + m) / k : nodes;
-  return { floorBytes: copies * payloadBytes, replicationBytes: (tolerates + 1) * payloadBytes };
+  const floorBytes = Math.max(payloadBytes, copies * payloadBytes - Math.max(0, parityDiskBytes));
+  return { floorBytes, replicationBytes: (tolerates + 1) * payloadBytes };
 }
 
 function bytesOf(report: ClusterReport | undefined): number {
   return (report?.nodes ?? []).reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+function parityOnDisk(report: ClusterReport | undefined): number {
+  return (report?.nodes ?? []).reduce((sum, node) => sum + parityDiskBytesOf(node), 0);
 }
 
 function bytesForOf(report: ClusterReport | undefined, base: ClusterReport | undefined): Record<string, number> {

@@ -6,6 +6,7 @@ import type { ClusterReport, NodeReport } from '../../service/reports/cluster-re
 import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
 import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from '../../service/reports/status/disks.js';
+import { describeParity, describeParityInMemory } from '../../service/reports/status/parity.js';
 import { LOST_FILES_HINT, lostFiles, summary } from '../../service/reports/status/sentences.js';
 import {
   describeSuspect,
@@ -65,6 +66,7 @@ export async function checkCluster(
     ...checkLayout(report),
     ...checkSettings(report),
     ...checkStop(report),
+    ...checkParity(report),
     ...clocks,
     ...certificates,
   ];
@@ -158,6 +160,14 @@ function checkStop(report: ClusterReport): Finding[] {
     findings.push(warning(check, message, `dcache cluster persist ${stronger.at(-1)}`));
   }
   return findings;
+}
+
+/** Parity in memory is no fault, because the operator has chosen the setting, or `checkStop` says what is missing. */
+function checkParity(report: ClusterReport): Finding[] {
+  const [inMemory, onDisk] = [describeParityInMemory(report), describeParity(report)];
+  if (inMemory === undefined) return onDisk === '' ? [] : [ok('parity', onDisk)];
+  const remedy = missingJournal(report) === undefined ? ': dcache cluster persist everysec' : '';
+  return [ok('parity', `${inMemory}${remedy}`)];
 }
 
 async function checkCertificates({ nodes }: ClusterReport, probe: ClusterProbe): Promise<Finding[]> {

@@ -4,6 +4,7 @@ import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident, totalResidentBytes } from '../../service/reports/resident.js';
+import { parityDiskBytesOf } from '../../service/reports/status/parity.js';
 import { fittingTable, type Cell } from './tables.js';
 
 const COLUMNS = [
@@ -20,6 +21,9 @@ const COLUMNS = [
   'uptime',
 ];
 
+/** It follows the other columns, and only if a node has parity on disk. */
+const DISK_COLUMN = 'parity on disk';
+
 /** The columns shown on a narrow terminal, most important first. */
 const PRIORITY_COLUMNS = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client', 'lease'];
 
@@ -29,7 +33,15 @@ const PRIORITY_COLUMNS = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident'
  * @param maxColumns The maximum line width in characters.
  */
 export function eccTable(nodes: readonly NodeReport[], map: MapReport, maxColumns: number): string {
-  return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], PRIORITY_COLUMNS, maxColumns);
+  const rows = [...nodes.map((node) => row(node, map)), total(nodes)];
+  const diskBytes = nodes.reduce((sum, node) => sum + parityDiskBytesOf(node), 0);
+  if (diskBytes === 0) return fittingTable(COLUMNS, rows, PRIORITY_COLUMNS, maxColumns);
+  const onDisk = [
+    ...nodes.map((node) => (node.up ? formatBytes(parityDiskBytesOf(node)) : '-')),
+    formatBytes(diskBytes),
+  ];
+  const withDisk = rows.map((cells, i) => [...cells, onDisk[i] ?? '-']);
+  return fittingTable([...COLUMNS, DISK_COLUMN], withDisk, PRIORITY_COLUMNS, maxColumns);
 }
 
 function row(node: NodeReport, map: MapReport): Cell[] {

@@ -4,6 +4,7 @@ import type { ClusterReport, NodeReport } from '../../service/reports/cluster-re
 import { presentResident } from '../../service/reports/resident.js';
 import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { describeUnusable, suggestReshape } from '../../service/reports/status/layout-advice.js';
+import { describeParity } from '../../service/reports/status/parity.js';
 import { describeReshape } from '../../service/reports/status/reshape-status.js';
 import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from '../../service/reports/status/disks.js';
 import {
@@ -95,10 +96,17 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
   const reshape = describeReshape(report);
   if (reshape !== undefined) lines.push(reshape);
   const suggestion = suggestReshape(report);
+  const parity = describeParity(report);
   const paragraphs = [
     table,
     showsLatencies || suspects.length > 0 ? latencyLines(report).join('\n') : '',
-    [describeMemoryLimits(report), ...settingLines(report), describeWritable(nodes), ...capacityLines(report)]
+    [
+      describeMemoryLimits(report),
+      ...settingLines(report),
+      describeWritable(nodes),
+      ...capacityLines(report),
+      parity && `parity: ${parity}`,
+    ]
       .filter((line) => line !== '')
       .join('\n'),
     lines.join('\n'),

@@ -29,7 +29,10 @@ export function registerGauges(
   metrics.gauge('raftApplied', {}, () => plane.appliedIndex);
   metrics.gauge('raftIsLeader', {}, () => (plane.currentView?.role === 'leader' ? 1 : 0));
   metrics.gauge('raftHasLeader', {}, () => ((plane.currentView?.leader ?? 0) === 0 ? 0 : 1));
-  if (plane.ecc !== undefined) registerEccGauges(metrics, () => plane.ecc);
+  if (plane.ecc !== undefined) {
+    metrics.gauge('parityDiskBytes', {}, () => plane.storeStats.parityDiskBytes ?? 0);
+    registerEccGauges(metrics, () => plane.ecc);
+  }
   metrics.gauge('mailboxMessages', { actor: 'control' }, () => control()?.pendingMessages() ?? 0);
 }
 

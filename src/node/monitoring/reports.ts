@@ -107,7 +107,7 @@ export class Reports {
     const view = plane.currentView;
     const control = this.deps.control();
     const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
-    const { keys, bytes, bytesFor } = plane.storeStats;
+    const { keys, bytes, bytesFor, parityDiskBytes } = plane.storeStats;
     const { totals } = plane.compression.writes;
     return {
       nodeId: config.nodeId,
@@ -151,7 +151,8 @@ export class Reports {
       reachable: view?.up ?? 1,
       ...(plane.ecc?.memory ?? memoryUnder(settings.memoryRules, bytes)),
       ...plane.writable,
-      ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
+      ecc: plane.ecc &&
+        config.ecc && { ...eccReport(plane.ecc, config.ecc), parityDiskBytes, persistence: persistence?.report },
       supervised: this.deps.restart !== undefined,
       startCommand: this.deps.startCommand,
       workerOf: isAdditionalWorker(config.nodeId, nodeIdentity) ? nodeIdentity.machine : undefined,

@@ -155,6 +155,8 @@ export interface EccNodeReport {
   readonly mostPlaces: number;
   /** See `DataReport.roomBytes`. */
   readonly roomBytes?: number | undefined;
+  /** The parity shards that are on disk, and so not part of the node's `bytes`. Nodes of 0.11.0 omit it. */
+  readonly parityDiskBytes?: number | undefined;
   /** The node's `--replace-after`, where 0 means never. */
   readonly replaceAfterMs?: number | undefined;
   /** The node's failure domain: its `--zone`, or its machine. */

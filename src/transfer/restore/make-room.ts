@@ -3,6 +3,7 @@ import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
 import { pause } from '../../platform/system/pause.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { parityDiskBytesOf } from '../../service/reports/status/parity.js';
 import { reportSource } from '../../admin/report-source.js';
 import { Retries } from '../retries.js';
 import { isTransient } from '../records/record-writer.js';
@@ -27,7 +28,10 @@ export async function awaitReleases(connection: Connection): Promise<void> {
   let least = { bytes: Infinity, atMs: 0 };
   for (; ; await pause(POLL_MS)) {
     const { nodes } = await reports.fetch();
-    const held = nodes.map(({ bytesFor: { live = 0, dead = 0, parity = 0 } }) => ({ live, all: live + dead + parity }));
+    const held = nodes.map((node) => {
+      const { live = 0, dead = 0, parity = 0 } = node.bytesFor;
+      return { live, all: live + dead + parity + parityDiskBytesOf(node) };
+    });
     if (held.every(({ all }) => all <= EMPTY_NODE_BYTES)) return;
     // A flushed record is first marked as dead, which is progress too.
     const bytes = held.reduce((sum, { live, all }) => sum + live + all, 0);

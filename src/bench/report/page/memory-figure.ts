@@ -14,7 +14,7 @@ type MemoryClass = (typeof CLASSES)[number];
 
 const MEANINGS: Readonly<Record<MemoryClass, string>> = {
   live: 'live: keys, values, headers',
-  parity: 'parity shards',
+  parity: 'parity shards in memory',
   tail: 'tail: copies of the newest writes',
   index: 'index',
   dead: 'dead: overwritten, not yet cleaned',

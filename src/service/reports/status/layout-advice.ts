@@ -8,11 +8,15 @@ import { codeSurvivingZone } from '../../../core/cluster/placement/zone-code.js'
 import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { hasZones, layoutOf, type LayoutSummary, layoutSummaryOf, usableBytesOf } from './layout.js';
+import { isParityOnDisk } from './parity.js';
 
 /** A code that tolerates no more failures is suggested only if it saves this share of the memory. */
 const MIN_SAVING = 0.1;
 /** With fewer shard positions per node than this, the nodes cannot have similar shares. */
 const MIN_POSITIONS_PER_NODE = 3;
+
+/** Where the nodes keep their parity, and so what a cheaper code saves. */
+type ParityMedium = 'memory' | 'disk';
 
 export interface ReshapeSuggestion {
   /** `zones` and `width` are weaknesses of the code, whereas `growth` is only an opportunity. */
@@ -27,11 +31,14 @@ export function suggestReshape(report: ClusterReport): ReshapeSuggestion | undef
   if (!isFullyRedundant(report)) return undefined;
   const layout = layoutOf(report, map);
   const zones = hasZones(layout) ? judgeLayout(layout, usableBytesOf(report)).ofShards.zones : 0;
-  return suggestForZones(layout) ?? suggestNarrower(layout, zones) ?? suggestForGrowth(layout, zones);
+  const medium = isParityOnDisk(report) ? 'disk' : 'memory';
+  return (
+    suggestForZones(layout, medium) ?? suggestNarrower(layout, zones, medium) ?? suggestForGrowth(layout, zones, medium)
+  );
 }
 
 /** Suggests the cheapest code that survives a zone and tolerates as many nodes. */
-function suggestForZones(layout: PlannedLayout): ReshapeSuggestion | undefined {
+function suggestForZones(layout: PlannedLayout, medium: ParityMedium): ReshapeSuggestion | undefined {
   const nodes = [...layout.nodes.values()];
   if (!hasZones(layout) || widestGroup(nodes, layout.m, 1) >= layout.k + layout.m) return undefined;
   const code = codeSurvivingZone(nodes, Math.max(1, layout.m));
@@ -39,17 +46,17 @@ function suggestForZones(layout: PlannedLayout): ReshapeSuggestion | undefined {
   const count = new Set([...layout.nodes.values()].map(({ zone }) => zone)).size;
   const reason =
     `${nameOf(layout)} does not survive the failure of one of the ${count} zones; ${nameOf(code)} would, and ` +
-    describeCost(code, layout);
+    describeCost(code, layout, medium);
   return { kind: 'zones', reason, command: commandFor(code) };
 }
 
-function suggestNarrower(layout: PlannedLayout, zones: number): ReshapeSuggestion | undefined {
+function suggestNarrower(layout: PlannedLayout, zones: number, medium: ParityMedium): ReshapeSuggestion | undefined {
   const { k, m } = layout;
   const code = { k: Math.min(MAX_WISE_WIDTH, widestGroup(layout.nodes.values(), m, zones)) - m, m };
   if (k + m <= MAX_WISE_WIDTH || code.k <= m) return undefined;
   const reason =
     `${nameOf(layout)} reads ${k} shards for each one that it rebuilds; ${nameOf(code)} would read ${code.k}, and ` +
-    describeCost(code, layout);
+    describeCost(code, layout, medium);
   return { kind: 'width', reason, command: commandFor(code) };
 }
 
@@ -57,14 +64,15 @@ function suggestNarrower(layout: PlannedLayout, zones: number): ReshapeSuggestio
  * Suggests the code of a new cluster of this size, or a narrower one that keeps the tolerance of zone failures. A cluster
  * with as many groups per node as a new one gets no suggestion, because its operator has chosen the code for these nodes.
  */
-function suggestForGrowth(layout: PlannedLayout, zones: number): ReshapeSuggestion | undefined {
+function suggestForGrowth(layout: PlannedLayout, zones: number, medium: ParityMedium): ReshapeSuggestion | undefined {
   const { nodes, groups } = layout;
   if (groups.length >= GROUPS_PER_NODE * nodes.size) return undefined;
   const machines = Math.min(widestGroup(nodes.values(), 0, 0), MAX_WISE_WIDTH);
   const m = Math.max(layout.m, defaultCode(machines).m);
   const code = { k: Math.min(machines, widestGroup(nodes.values(), m, zones)) - m, m };
   const isWider = code.k > m && code.k + m > layout.k + layout.m;
-  if (isWider && (m > layout.m || copiesOf(code) <= (1 - MIN_SAVING) * copiesOf(layout))) {
+  const savesMemory = medium === 'memory' && copiesOf(code) <= (1 - MIN_SAVING) * copiesOf(layout);
+  if (isWider && (m > layout.m || savesMemory)) {
     const tolerance =
       m > layout.m ? `tolerate ${m} ${m === 1 ? 'failure' : 'failures'} instead of ${layout.m}, and ` : '';
     const reason = `${nameOf(code)} would ${tolerance}${describeCopies(code, layout)}`;
@@ -76,10 +84,10 @@ function suggestForGrowth(layout: PlannedLayout, zones: number): ReshapeSuggesti
   return { kind: 'growth', reason, command: 'dcache cluster reshape' };
 }
 
-function describeCost(code: Code, layout: PlannedLayout): string {
+function describeCost(code: Code, layout: PlannedLayout, medium: ParityMedium): string {
   const percent = Math.round(100 * (copiesOf(code) / copiesOf(layout) - 1));
   const bytes = layout.dataBytes * (copiesOf(code) - copiesOf(layout));
-  const more = percent > 0 ? ` (${percent}% more memory, now ${formatBytes(Math.round(bytes))})` : '';
+  const more = percent > 0 ? ` (${percent}% more ${medium}, now ${formatBytes(Math.round(bytes))})` : '';
   return `${describeCopies(code, layout)}${more}`;
 }
 

@@ -57,10 +57,7 @@ function forecastChange(report: ClusterReport, layout: PlannedLayout, change: La
     forecastLayout(layout, { ...change, replaced }, usableBytes),
   ];
   const showsZones = hasZones(before) || hasZones(after);
-  const forecast = compare(
-    summarizeLayout(before, usableBytes, showsZones),
-    summarizeLayout(after, usableBytes, showsZones),
-  );
+  const forecast = compare(summarizeLayout(before, report, showsZones), summarizeLayout(after, report, showsZones));
   if (down.length === 0) return forecast;
   const [is, it, its] = down.length === 1 ? ['is', 'it', 'its'] : ['are', 'they', 'their'];
   const outcome =

@@ -4,8 +4,9 @@
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
-import { judgeLayout, type UsableBytes } from '../../../core/cluster/placement/layout.js';
+import { judgeLayout, type UsableBytes, type Verdict } from '../../../core/cluster/placement/layout.js';
 import { areZonesInformative } from '../../../core/cluster/placement/zones.js';
+import { maxParityMemoryBytes } from '../../../core/cluster/parity-memory.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
 import { layoutGroupsOf } from '../../../core/cluster/service-state.js';
 import { majorityOf } from '../../../core/cluster/view.js';
@@ -14,6 +15,7 @@ import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { machineOf } from './machines.js';
+import { isParityOnDisk, parityDiskBytesOf } from './parity.js';
 
 export function layoutOf(report: ClusterReport, map: MapReport): PlannedLayout {
   const { k, m } = map;
@@ -62,9 +64,9 @@ export function votesOf(report: ClusterReport): Pick<PlannedLayout, 'voters' | '
   return { voters, votesNeeded, silentVoters: down.slice(0, count - voters.length) };
 }
 
-/** Returns the average size of a position that is in sync. */
+/** Returns the average size of a position that is in sync, in memory and on disk. */
 function positionBytesOf({ nodes }: ClusterReport, groups: readonly { readonly members: readonly string[] }[]): number {
-  let bytes = 0;
+  let bytes = nodes.reduce((sum, node) => sum + parityDiskBytesOf(node), 0);
   for (const { bytesFor } of nodes) for (const use of ['live', 'dead', 'index', 'parity']) bytes += bytesFor[use] ?? 0;
   return bytes / Math.max(1, groups.flatMap(({ members }) => members).length);
 }
@@ -92,13 +94,36 @@ export interface LayoutSummary {
 /** Less unusable memory than this share of a node's limit is the rounding to whole positions. */
 const NOTABLE_UNUSABLE_SHARE = 0.15;
 
-/** @param showsZones A comparison needs the figure on both sides. */
+/** Extends a memory model by the parity that a node keeps on disk once its data positions have filled the memory. */
+function withParityOnDisk(usableBytes: UsableBytes): UsableBytes {
+  return (limitBytes, code, counts) => {
+    const bytes = usableBytes(limitBytes, code, counts);
+    const { data, parity } = counts.data > 0 ? counts : { data: code.k, parity: code.m };
+    return Math.max(bytes, ((bytes - maxParityMemoryBytes(parity)) * (data + parity)) / data);
+  };
+}
+
+/** Works like `judgeLayout`, which takes all parity to be in memory. */
+function judgeWithParityOnDisk(layout: PlannedLayout, usableBytes: UsableBytes): Verdict {
+  const verdict = judgeLayout(layout, withParityOnDisk(usableBytes));
+  const memoryShare = layout.k / (layout.k + layout.m);
+  const unusable = [...verdict.unusableBytes].map(
+    ([nodeId, bytes]) => [nodeId, Math.floor(bytes * memoryShare)] as const,
+  );
+  return { ...verdict, unusableBytes: new Map(unusable) };
+}
+
+/**
+ * @param report The cluster whose layout this is, or will be.
+ * @param showsZones A comparison needs the figure on both sides.
+ */
 export function summarizeLayout(
   layout: PlannedLayout,
-  usableBytes: UsableBytes,
+  report: ClusterReport,
   showsZones = hasZones(layout),
 ): LayoutSummary {
-  const { tolerance, capacityBytes, unusableBytes, healableBytes } = judgeLayout(layout, usableBytes);
+  const judge = isParityOnDisk(report) ? judgeWithParityOnDisk : judgeLayout;
+  const { tolerance, capacityBytes, unusableBytes, healableBytes } = judge(layout, usableBytesOf(report));
   const isNotable = ([nodeId, bytes]: readonly [string, number]): boolean =>
     bytes >= NOTABLE_UNUSABLE_SHARE * (layout.nodes.get(nodeId)?.limitBytes ?? Infinity);
   return {
@@ -115,7 +140,7 @@ export function summarizeLayout(
 export function layoutSummaryOf(report: ClusterReport): LayoutSummary | undefined {
   const { map } = report;
   if (map === undefined || map.groups.length === 0 || map.reshape !== undefined) return undefined;
-  return summarizeLayout(layoutOf(report, map), usableBytesOf(report));
+  return summarizeLayout(layoutOf(report, map), report);
 }
 
 export function hasZones({ nodes }: Pick<PlannedLayout, 'nodes'>): boolean {

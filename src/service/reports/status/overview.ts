@@ -26,6 +26,7 @@ import { totalResidentBytes } from '../resident.js';
 import { findingsOf, type Finding } from './findings.js';
 import { healthOf, isServing, type HealthState } from './health.js';
 import { assignmentOf } from './node-positions.js';
+import { parityDiskBytesOf } from './parity.js';
 import { describeReshape, reshapePercent } from './reshape-status.js';
 import { recoveryLines, summary, describeUnassigned } from './sentences.js';
 import { writableShareOf } from './writable-memory.js';
@@ -65,6 +66,7 @@ export interface Overview {
 export interface Total {
   readonly keys: number;
   readonly bytes: number;
+  readonly parityDiskBytes: number;
   readonly savedBytes: number;
   /** The sum over the nodes that are up, or null if one of them does not report it. */
   readonly residentBytes: number | null;
@@ -94,6 +96,8 @@ export interface NodeOverview {
   readonly keys: number;
   readonly bytes: number;
   readonly bytesFor: Readonly<Record<string, number>>;
+  /** The parity shards that are on disk, and so not part of `bytes`. */
+  readonly parityDiskBytes: number;
   /** What compression saves, or null if the node is down or does not report it. */
   readonly savedBytes: number | null;
   /** The resident memory, or null if the node is down or does not report it. */
@@ -229,6 +233,7 @@ function totalOf({ nodes, mode }: ClusterReport): Total {
     // In raft mode every node has all keys.
     keys: mode === 'raft' ? Math.max(0, ...nodes.map(({ keys }) => keys)) : sum(({ keys }) => keys),
     bytes: sum(({ bytes }) => bytes),
+    parityDiskBytes: sum(parityDiskBytesOf),
     savedBytes: sum(({ compression }) => compression?.savedBytes ?? 0),
     residentBytes: totalResidentBytes(nodes.filter(({ up }) => up)),
     capBytes: sum(({ capBytes }) => capBytes),
@@ -270,6 +275,7 @@ function nodeOverview(
     keys,
     bytes,
     bytesFor,
+    parityDiskBytes: parityDiskBytesOf(node),
     capBytes,
     freeBytes,
     writableShare: writableShareOf([node]),

@@ -128,6 +128,7 @@ describe('an overview', () => {
       keys: 20,
       bytes: 120,
       savedBytes: 0,
+      parityDiskBytes: 0,
       residentBytes: null,
       capBytes: 200,
       freeBytes: 80,

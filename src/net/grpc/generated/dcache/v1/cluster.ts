@@ -439,7 +439,11 @@ export interface EccStatus {
     | number
     | undefined;
   /** The node's --replace-after, where 0 means never. */
-  replaceAfterMs?: number | undefined;
+  replaceAfterMs?:
+    | number
+    | undefined;
+  /** The size of the node's parity shards that are on disk and not in memory. Nodes of 0.11.0 omit it. */
+  parityDiskBytes?: number | undefined;
 }
 
 export interface PersistenceStatus {
@@ -4103,6 +4107,7 @@ function createBaseEccStatus(): EccStatus {
     migration: undefined,
     roomBytes: undefined,
     replaceAfterMs: undefined,
+    parityDiskBytes: undefined,
   };
 }
 
@@ -4156,6 +4161,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.replaceAfterMs !== undefined) {
       writer.uint32(176).uint64(message.replaceAfterMs);
+    }
+    if (message.parityDiskBytes !== undefined) {
+      writer.uint32(184).uint64(message.parityDiskBytes);
     }
     return writer;
   },
@@ -4301,6 +4309,14 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.replaceAfterMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.parityDiskBytes = longToNumber(reader.uint64());
             continue;
           }
         }
