@@ -12,6 +12,8 @@ const AVERAGE_MS = 600_000;
 export interface MeteredPosition {
   readonly group: number;
   readonly bytes: number;
+  /** The part of `bytes` that is on disk, and does not count towards the memory limit. It may be a fraction. */
+  readonly diskBytes?: number;
   readonly indexBytes?: number;
   /** The requests served there so far. The count restarts each time this node becomes primary. */
   readonly requests: number;
@@ -61,9 +63,10 @@ export class LoadMeter {
     this.known = next;
     this.sampledAtMs = nowMs;
     this.cpuTimeBefore = cpuTimeMs;
-    this.latest = answered.map(({ group, bytes, indexBytes }) => ({
+    this.latest = answered.map(({ group, bytes, diskBytes, indexBytes }) => ({
       group,
       bytes,
+      diskBytes: diskBytes && Math.floor(diskBytes),
       indexBytes,
       processor: Math.round(next.get(group)?.processor ?? 0),
     }));

@@ -33,6 +33,11 @@ describe('the load of shard positions', () => {
 
   const cpuOf = (group: number): number => meter.loads.find((load) => load.group === group)?.processor ?? -1;
 
+  test('has the part on disk in whole bytes', () => {
+    meter.check(0, () => [{ group: 1, bytes: 100, diskBytes: 66.6, requests: 0 }]);
+    expect(meter.loads).toEqual([{ group: 1, bytes: 100, diskBytes: 66, processor: 0 }]);
+  });
+
   test("is their memory, and the node's CPU time divided by their requests", () => {
     advance(20 * SECOND, 0.5, { 1: 300, 2: 100, 3: 0 });
     expect(meter.loads).toEqual([

@@ -26,12 +26,23 @@ export interface UnavailableGroup extends GroupEpoch {
 /** The load that a shard position puts on its holder (actors/ecc/load-meter.ts). */
 export interface PositionLoad {
   readonly group: number;
-  /** The memory that the position uses. */
+  /** The size of the position's segments or shards, in memory and on disk. */
   readonly bytes: number;
+  /** The part of `bytes` that is on disk, and does not count towards the memory limit. */
+  readonly diskBytes?: number | undefined;
   /** The memory of its indexes and segment tables, in addition. */
   readonly indexBytes?: number | undefined;
   /** The average CPU time of the partition whose primary is at this position, in millionths of a core. */
   readonly processor: number;
+}
+
+/** Says how much of a node's parity shards counts towards its memory limit (I212). All figures are finite integers. */
+export interface ParityDisk {
+  /** The shards count up to the size of the node's cache, plus `smallShardBytes` for each parity position. */
+  readonly cacheBytes: number;
+  readonly smallShardBytes: number;
+  /** The most that the disk takes, including what it has now. Further shards count too. */
+  readonly maxBytes: number;
 }
 
 /** An earlier incarnation of a node whose entire copy of a group has been read from disk. */
@@ -130,6 +141,8 @@ export interface DataReport {
   readonly limitBytes?: number | undefined;
   /** The data that the node can add without evicting. It is omitted without a limit or a position. */
   readonly roomBytes?: number | undefined;
+  /** Set if the node keeps its parity on disk, or would if it had any. */
+  readonly parityDisk?: ParityDisk | undefined;
   /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
   readonly loads: readonly PositionLoad[];

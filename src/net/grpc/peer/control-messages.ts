@@ -146,6 +146,7 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
   return {
     ...heartbeat,
     migration: heartbeat.migration,
+    parityDisk: heartbeat.parityDisk,
     letGo: [...heartbeat.letGo],
     declarations: [...heartbeat.declarations],
     brokenJoins: [...heartbeat.brokenJoins],

@@ -255,7 +255,20 @@ export interface Heartbeat {
     | number
     | undefined;
   /** The data that the node can add without evicting. */
-  roomBytes?: number | undefined;
+  roomBytes?:
+    | number
+    | undefined;
+  /** Set if the node keeps its parity on disk, or would if it had any. */
+  parityDisk: ParityDisk | undefined;
+}
+
+/** How much of a node's parity shards counts towards its memory limit. */
+export interface ParityDisk {
+  /** The shards count up to the size of the node's cache, plus `small_shard_bytes` for each parity position. */
+  cacheBytes: number;
+  smallShardBytes: number;
+  /** The most that the disk takes, including what it has now. Further shards count too. */
+  maxBytes: number;
 }
 
 export interface SavedDictionary {
@@ -323,7 +336,11 @@ export interface PlaceLoad {
   /** The average CPU usage, in millionths of a core. */
   processor: number;
   /** The memory of the position's indexes, in addition to `bytes`. */
-  indexBytes?: number | undefined;
+  indexBytes?:
+    | number
+    | undefined;
+  /** The part of `bytes` that is on disk, and does not count towards the memory limit. */
+  diskBytes?: number | undefined;
 }
 
 export interface HeartbeatReply {
@@ -2263,6 +2280,7 @@ function createBaseHeartbeat(): Heartbeat {
     offeredDictionary: undefined,
     longStepMs: undefined,
     roomBytes: undefined,
+    parityDisk: undefined,
   };
 }
 
@@ -2365,6 +2383,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.roomBytes !== undefined) {
       writer.uint32(240).uint64(message.roomBytes);
+    }
+    if (message.parityDisk !== undefined) {
+      ParityDisk.encode(message.parityDisk, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -2640,6 +2661,82 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.roomBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.parityDisk = ParityDisk.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseParityDisk(): ParityDisk {
+  return { cacheBytes: 0, smallShardBytes: 0, maxBytes: 0 };
+}
+
+export const ParityDisk: MessageFns<ParityDisk> = {
+  encode(message: ParityDisk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cacheBytes !== 0) {
+      writer.uint32(8).uint64(message.cacheBytes);
+    }
+    if (message.smallShardBytes !== 0) {
+      writer.uint32(16).uint64(message.smallShardBytes);
+    }
+    if (message.maxBytes !== 0) {
+      writer.uint32(24).uint64(message.maxBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ParityDisk {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseParityDisk();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.cacheBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.smallShardBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.maxBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -3198,7 +3295,7 @@ export const SavedLog: MessageFns<SavedLog> = {
 };
 
 function createBasePlaceLoad(): PlaceLoad {
-  return { group: 0, bytes: 0, processor: 0, indexBytes: undefined };
+  return { group: 0, bytes: 0, processor: 0, indexBytes: undefined, diskBytes: undefined };
 }
 
 export const PlaceLoad: MessageFns<PlaceLoad> = {
@@ -3214,6 +3311,9 @@ export const PlaceLoad: MessageFns<PlaceLoad> = {
     }
     if (message.indexBytes !== undefined) {
       writer.uint32(32).uint64(message.indexBytes);
+    }
+    if (message.diskBytes !== undefined) {
+      writer.uint32(40).uint64(message.diskBytes);
     }
     return writer;
   },
@@ -3261,6 +3361,14 @@ export const PlaceLoad: MessageFns<PlaceLoad> = {
             }
 
             message.indexBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.diskBytes = longToNumber(reader.uint64());
             continue;
           }
         }
