@@ -71,7 +71,10 @@ export class LastingWeights {
 function nodesShortOfMemory({ nodes }: Pick<Observations, 'nodes'>): ReadonlySet<NodeId> {
   const short = new Set<NodeId>();
   for (const [nodeId, { heartbeat }] of nodes) {
-    const heldBytes = heartbeat.loads.reduce((sum, { bytes, indexBytes = 0 }) => sum + bytes + indexBytes, 0);
+    const heldBytes = heartbeat.loads.reduce(
+      (sum, { bytes, diskBytes = 0, indexBytes = 0 }) => sum + bytes - diskBytes + indexBytes,
+      0,
+    );
     const { roomBytes = Infinity } = heartbeat;
     if (roomBytes < LOW_ROOM_SHARE * (roomBytes + heldBytes)) short.add(nodeId);
   }

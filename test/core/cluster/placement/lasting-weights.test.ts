@@ -15,6 +15,8 @@ class Cluster {
   count = 4;
   /** The space for data of each node. */
   spaceMib = Infinity;
+  /** The share of each parity position that is on disk. */
+  diskShare = 0;
   private nowMs = 0;
 
   constructor() {
@@ -30,9 +32,18 @@ class Cluster {
           .filter(({ holders }) => holders.includes(nodeId))
           .map(({ id: group, holders }) => {
             const hasQueue = group === 0 && holders.indexOf(nodeId) !== 1;
-            return { group, bytes: (hasQueue ? 10 + queueMib : 10) * MIB, processor: 0 };
+            const bytes = (hasQueue ? 10 + queueMib : 10) * MIB;
+            return {
+              group,
+              bytes,
+              diskBytes: holders.indexOf(nodeId) === 2 ? this.diskShare * bytes : 0,
+              processor: 0,
+            };
           });
-        const roomBytes = Math.max(0, this.spaceMib * MIB - loads.reduce((sum, { bytes }) => sum + bytes, 0));
+        const roomBytes = Math.max(
+          0,
+          this.spaceMib * MIB - loads.reduce((sum, { bytes, diskBytes }) => sum + bytes - diskBytes, 0),
+        );
         return [i + 1, { report: { loads, mostPlaces: 99, roomBytes } }] as const;
       });
       const changed = { members: nodes(this.count), lastingWeightOf: this.weights.weightOf };
@@ -80,6 +91,13 @@ test('a node that runs out of memory gives positions away at once, and only once
   const [first, ...later] = cluster.rounds(4, 3 * MINUTE, 5 * MINUTE);
   expect(first).toBeGreaterThan(0);
   expect(later).toEqual([0, 0, 0]);
+});
+
+test('parity on disk does not make a node short of memory', () => {
+  const cluster = new Cluster();
+  // The node with the queue has 110 MiB in memory, and 30 MiB on disk.
+  [cluster.spaceMib, cluster.diskShare] = [150, 1];
+  expect(cluster.rounds(2, 3 * MINUTE, 5 * MINUTE)).toEqual([0, 0]);
 });
 
 test('a new node gets its share beside a queue, and the moves end', () => {
