@@ -3,7 +3,7 @@
  * port and the metrics are independent of the mode. Raft mode is in node/raft-plane.ts, and ecc mode in actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
-import type { MigrationState } from '../../core/cluster/leases/heartbeat.js';
+import type { MigrationState, ParityDisk } from '../../core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { TransferReport } from '../../core/recovery/transfer-watch.js';
@@ -173,4 +173,6 @@ export interface EccReport {
   readonly maxPositions: number;
   /** See `DataReport.roomBytes`. */
   readonly roomBytes?: number | undefined;
+  /** See `DataReport.parityDisk`. */
+  readonly parityDisk?: ParityDisk | undefined;
 }

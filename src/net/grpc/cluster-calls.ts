@@ -161,6 +161,7 @@ function writeEcc(ecc: EccNodeReport): EccStatus {
   return {
     ...ecc,
     persistence: ecc.persistence,
+    parityDisk: ecc.parityDisk,
     lostGroups: [...ecc.lostGroups],
     transfers: ecc.transfers.map((transfer) => ({ ...transfer })),
   };

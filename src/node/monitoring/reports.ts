@@ -251,6 +251,7 @@ function eccReport(report: EccReport, { k, m, zone, replaceAfterMs }: EccConfig)
     replaceAfterMs,
     migration: report.migration,
     roomBytes: report.roomBytes,
+    parityDisk: report.parityDisk,
   };
 }
 

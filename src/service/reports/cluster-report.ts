@@ -3,6 +3,7 @@
  * service.
  */
 import type { JobReport } from '../../base/scheduling/jobs.js';
+import type { ParityDisk } from '../../core/cluster/leases/heartbeat.js';
 import type { NodeLatency } from '../../core/cluster/health/node-health.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { Transfer } from '../../core/recovery/recovery-progress.js';
@@ -155,6 +156,8 @@ export interface EccNodeReport {
   readonly mostPlaces: number;
   /** See `DataReport.roomBytes`. */
   readonly roomBytes?: number | undefined;
+  /** See `DataReport.parityDisk`. */
+  readonly parityDisk?: ParityDisk | undefined;
   /** The parity shards that are on disk, and so not part of the node's `bytes`. Nodes of 0.11.0 omit it. */
   readonly parityDiskBytes?: number | undefined;
   /** The node's `--replace-after`, where 0 means never. */

@@ -4,9 +4,9 @@
  */
 import { type MembershipObservation, planVotes } from '../membership/membership-plan.js';
 import { type BalancedGroup, type BalancedNode, settle } from './balance.js';
-import { type Layout, relativeSizes, type UsableBytes } from './layout.js';
-import { assignPositions, positionsThatFit } from './position-assignment.js';
-import { shardPositionsHeld } from './shard-counts.js';
+import type { Layout, UsableBytes } from './layout.js';
+import { assignByMemory, type Takers } from './position-assignment.js';
+import { type PositionSizes, sizesAt } from './position-memory.js';
 
 /** A layout with what the planners need beside it. */
 export interface PlannedLayout extends Layout {
@@ -32,15 +32,21 @@ const MAX_VOTE_CHANGES = 256;
 const ANY_WAIT_MS = 60_000;
 
 export function forecastLayout(before: PlannedLayout, change: LayoutChange, usableBytes: UsableBytes): PlannedLayout {
-  const { k, m, dataBytes } = before;
+  const { k, m, dataBytes, indexShare } = before;
   const { added = [], removed = [], replaced = [] } = change;
-  const all = new Map<string, BalancedNode>([...before.nodes, ...added]);
+  // All nodes have the same `--persist`, and a new one is taken to have a disk like the largest.
+  const [parityDisk] = [...before.nodes.values()]
+    .flatMap((node) => node.parityDisk ?? [])
+    .sort((a, b) => b.maxBytes - a.maxBytes);
+  const all = new Map(before.nodes);
+  for (const [nodeId, node] of added) all.set(nodeId, { parityDisk, ...node });
   const nodes = new Map([...all].filter(([nodeId]) => !removed.includes(nodeId)));
   const held = replaceHolders({ ...before, nodes }, replaced, usableBytes);
   for (const nodeId of held.flatMap(({ holders }) => holders))
     if (!all.has(nodeId))
-      all.set(nodeId, { zone: `down ${nodeId}`, machine: nodeId, limitBytes: Infinity, maxPositions: 0 });
+      all.set(nodeId, { zone: `down ${nodeId}`, machine: nodeId, limitBytes: Infinity, maxPositions: 0, parityDisk });
   const isLeaving = (nodeId: string): boolean => removed.includes(nodeId) || before.removedHolders.includes(nodeId);
+  const { recordBytes, dataIndexBytes, parityIndexBytes } = sizesOf(before);
   const settled = settle({
     k,
     m,
@@ -53,7 +59,9 @@ export function forecastLayout(before: PlannedLayout, change: LayoutChange, usab
     groups: held,
     usableBytes,
     weightOf: () => 1,
-    bytesOf: () => dataBytes / (k * before.groups.length),
+    bytesOf: (_, position) => recordBytes + (position < k ? dataIndexBytes : parityIndexBytes),
+    recordBytesOf: () => recordBytes,
+    indexShare,
   });
   const groups = settled.map(({ holders }) => ({ k, holders }));
   const silent = before.silentVoters.filter((nodeId) => !removed.includes(nodeId));
@@ -61,7 +69,19 @@ export function forecastLayout(before: PlannedLayout, change: LayoutChange, usab
   const [voters, silentVoters] = [allVoters.filter((id) => nodes.has(id)), allVoters.filter((id) => !nodes.has(id))];
   const votesNeeded = Math.floor((voters.length + silentVoters.length) / 2) + 1;
   const removedHolders = [...new Set(groups.flatMap(({ holders }) => holders.filter(isLeaving)))];
-  return { k, m, nodes, groups, voters, votesNeeded, silentVoters, removedHolders, dataBytes };
+  return { k, m, nodes, groups, voters, votesNeeded, silentVoters, removedHolders, dataBytes, indexShare };
+}
+
+/** Returns the running nodes as takers of positions, which must have room for them. */
+export function takersOf(layout: PlannedLayout, usableBytes: UsableBytes): Takers<string> {
+  const { k, m, nodes } = layout;
+  const sizes = sizesOf(layout);
+  const positionBytes = sizes.recordBytes + sizes.dataIndexBytes;
+  return { k, m, nodes, usableBytes, positionBytes, sizes, mayEvict: () => false };
+}
+
+function sizesOf(layout: PlannedLayout): PositionSizes {
+  return sizesAt(layout.dataBytes / (layout.k * layout.groups.length), layout);
 }
 
 /** Returns the groups once the running nodes have taken all positions of `replaced` that they have room for. */
@@ -70,30 +90,21 @@ function replaceHolders(
   replaced: readonly string[],
   usableBytes: UsableBytes,
 ): readonly BalancedGroup<string>[] {
-  const { k, m, nodes, dataBytes } = layout;
-  const members = layout.groups.map((group) => ({ holders: group.members ?? group.holders }));
-  const filled = shardPositionsHeld(members);
-  const replacing = { k, m, usableBytes, positionBytes: dataBytes / (k * members.length) };
-  const capacities = new Map(
-    [...nodes].map(([id, node]) => [id, positionsThatFit(node, { ...replacing, filled: filled.get(id) ?? 0 })]),
-  );
-  // No holder leaves a group that has too few members to rebuild its shard.
-  const mayHeal = (id: number): boolean => (members[id]?.holders.length ?? 0) >= k;
-  let groups = layout.groups.map(({ holders }, id) => ({ id, holders }));
+  const { k, m } = layout;
+  const takers = takersOf(layout, usableBytes);
+  let groups = layout.groups.map(({ holders, members = holders }, id) => ({ id, k, holders, members }));
   // A round fills one position of each group.
   for (let round = 0; round < m; round++) {
-    const assigned = assignPositions(
+    // No holder leaves a group that has too few members to rebuild its shard.
+    const assigned = assignByMemory(
       groups,
-      ({ id }, holder) => replaced.includes(holder) && mayHeal(id),
-      () => capacities,
-      (nodeId) => nodes.get(nodeId)?.zone ?? '',
-      (nodeId) => nodes.get(nodeId)?.machine ?? nodeId,
-      relativeSizes(nodes, layout, usableBytes),
+      ({ members }, holder: string) => replaced.includes(holder) && members.length >= k,
+      takers,
     );
     const byGroup = new Map(assigned.map((assignment) => [assignment.group, assignment]));
-    groups = groups.map(({ id, holders }) => {
-      const { holder, by } = byGroup.get(id) ?? {};
-      return { id, holders: holders.map((nodeId) => (nodeId === holder ? (by ?? nodeId) : nodeId)) };
+    groups = groups.map((group) => {
+      const { holder, by } = byGroup.get(group.id) ?? {};
+      return { ...group, holders: group.holders.map((nodeId) => (nodeId === holder ? (by ?? nodeId) : nodeId)) };
     });
   }
   return groups;

@@ -3,10 +3,25 @@
  * tolerates, how much it holds, and whether it can heal. The planners, the status and the forecasts of commands all use
  * it (docs/internals/placement.md, I130). It is pure.
  *
- * Keys are spread evenly over the partitions, so all shard positions have one size. The node with the least memory per
- * position therefore decides the capacity, and the memory that the others have beyond that is unusable.
+ * Keys are spread evenly over the partitions, so all shard positions grow alike. The node that is full first therefore
+ * decides the capacity, and the memory that the others have beyond that is unusable.
  */
 import type { Code } from '../code-layout.js';
+import type { ParityDisk } from '../leases/heartbeat.js';
+import {
+  countPositions,
+  hasParityDisks,
+  kindOf,
+  maxPositionBytes,
+  memoryOf,
+  NO_POSITIONS,
+  plus,
+  type PositionCounts,
+  type PositionShape,
+  type ShardKind,
+  sizesAt,
+  totalOf,
+} from './position-memory.js';
 
 /** The failure domains of a node. A node without workers is its own machine. */
 export interface Domains {
@@ -17,9 +32,9 @@ export interface Domains {
 export interface LayoutNode extends Domains {
   /** Infinity if there is no limit. */
   readonly limitBytes: number;
+  /** Without it, the node keeps its parity in memory. */
+  readonly parityDisk?: ParityDisk | undefined;
 }
-
-type PositionCounts = Readonly<Record<'data' | 'parity', number>>;
 
 /** Returns what a memory limit leaves for the data of these shard positions. It is negative if they do not fit. */
 export type UsableBytes = (limitBytes: number, code: Code, counts: PositionCounts) => number;
@@ -42,7 +57,7 @@ export interface Quorums {
   readonly groups: readonly LayoutGroup[];
 }
 
-export interface Layout extends Code, Quorums {
+export interface Layout extends Code, PositionShape, Quorums {
   readonly nodes: ReadonlyMap<string, LayoutNode>;
 }
 
@@ -69,8 +84,16 @@ export interface Verdict extends ToleranceVerdict {
   readonly healableBytes: number;
 }
 
+/** A node that may take the positions of a failed one. */
+interface Taker {
+  readonly nodeId: string;
+  readonly node: LayoutNode;
+  readonly held: PositionCounts;
+  /** The size of a data position at which it is full, with one more position of that kind. */
+  readonly sizeWith: Readonly<Record<ShardKind, number>>;
+}
+
 const UNKNOWN: Domains = { zone: '', machine: '' };
-const NO_POSITIONS: PositionCounts = { data: 0, parity: 0 };
 
 /** Gives the part of `judgeLayout` that needs no memory figures. In raft mode there are no groups. */
 export function judgeTolerance({ nodes, voters, votesNeeded, groups }: Quorums): ToleranceVerdict {
@@ -100,31 +123,72 @@ export function plannedTolerance(machines: number, code: Code | undefined, zones
 export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
   const { k, m, nodes, groups } = layout;
   const counts = countPositions(groups);
-  const shares = [...withComparableLimits(nodes)].map(([nodeId, { machine, limitBytes }]) => {
-    const { data, parity } = counts.get(nodeId) ?? NO_POSITIONS;
-    const bytes = Math.max(0, usableBytes(limitBytes, layout, { data, parity }));
-    return { nodeId, machine, bytes, positions: data + parity };
+  const shares = [...withComparableLimits(nodes)].map(([nodeId, { machine, limitBytes, parityDisk }]) => {
+    const held = counts.get(nodeId) ?? NO_POSITIONS;
+    return { nodeId, machine, parityDisk, held, bytes: Math.max(0, usableBytes(limitBytes, layout, held)) };
   });
-  const positionBytes = Math.min(...shares.flatMap(({ bytes, positions }) => (positions > 0 ? bytes / positions : [])));
+  const positionBytes = Math.min(
+    ...shares
+      .filter(({ held }) => totalOf(held) > 0)
+      .map(({ parityDisk, held, bytes }) => maxPositionBytes(parityDisk, held, layout, bytes)),
+  );
   const capacityBytes = Math.floor(positionBytes * groups.reduce((sum, group) => sum + group.k, 0));
   const limited = shares.filter(({ nodeId }) => nodes.get(nodeId)?.limitBytes !== Infinity && positionBytes < Infinity);
   const machines = [...new Set(shares.map(({ machine }) => machine))];
   const bytesWithout = (failed: string): number[] =>
     shares.flatMap(({ machine, bytes }) => (machine === failed ? [] : bytes));
-  const healableBytes =
-    machines.length > k + m
-      ? Math.min(capacityBytes, ...machines.map((failed) => mostData(bytesWithout(failed), layout)))
-      : 0;
+  const dataWithout = hasParityDisks(nodes)
+    ? dataAfterReplacing(layout, usableBytes)
+    : (failed: string): number => mostData(bytesWithout(failed), layout);
+  const healableBytes = machines.length > k + m ? Math.min(capacityBytes, ...machines.map(dataWithout)) : 0;
   return {
     ...judgeTolerance(layout),
     capacityBytes: groups.length === 0 ? 0 : capacityBytes,
     unusableBytes: new Map(
-      limited.map(({ nodeId, bytes, positions }) => [
+      limited.map(({ nodeId, parityDisk, held, bytes }) => [
         nodeId,
-        Math.max(0, Math.floor(bytes - positions * positionBytes)),
+        Math.max(0, Math.floor(bytes - memoryOf(parityDisk, held, sizesAt(positionBytes, layout)))),
       ]),
     ),
     healableBytes,
+  };
+}
+
+/**
+ * Returns a function for the data that fits once each position of a machine has gone to the node that can best afford
+ * it. With parity on disk the sum of the memory would promise too much, because few nodes may be outside the groups of
+ * the machine's data positions.
+ */
+function dataAfterReplacing(layout: Layout, usableBytes: UsableBytes): (failed: string) => number {
+  const { nodes, groups } = layout;
+  const counts = countPositions(groups);
+  const takerOf = (nodeId: string, node: LayoutNode, held: PositionCounts): Taker => {
+    const sizeWith = (kind: ShardKind): number => {
+      const after = plus(held, kind);
+      return maxPositionBytes(node.parityDisk, after, layout, Math.max(0, usableBytes(node.limitBytes, layout, after)));
+    };
+    return { nodeId, node, held, sizeWith: { data: sizeWith('data'), parity: sizeWith('parity') } };
+  };
+  const all = [...withComparableLimits(nodes)].map(([id, node]) => takerOf(id, node, counts.get(id) ?? NO_POSITIONS));
+  return (failed) => {
+    const lost = new Set(all.flatMap(({ nodeId, node }) => (node.machine === failed ? nodeId : [])));
+    const takers = all.filter(({ nodeId }) => !lost.has(nodeId));
+    let positionBytes = Infinity;
+    for (const group of groups.filter(({ holders }) => holders.some((holder) => lost.has(holder)))) {
+      const holders = new Set(group.holders);
+      for (const [position, holder] of group.holders.entries()) {
+        if (!lost.has(holder)) continue;
+        const kind = kindOf(position, group.k);
+        let best: Taker | undefined;
+        for (const taker of takers)
+          if (taker.sizeWith[kind] > (best?.sizeWith[kind] ?? -1) && !holders.has(taker.nodeId)) best = taker;
+        if (best === undefined) return 0;
+        holders.add(best.nodeId);
+        takers[takers.indexOf(best)] = takerOf(best.nodeId, best.node, plus(best.held, kind));
+        positionBytes = Math.min(positionBytes, best.sizeWith[kind]);
+      }
+    }
+    return Math.floor(positionBytes * groups.reduce((sum, { k }) => sum + k, 0));
   };
 }
 
@@ -188,16 +252,4 @@ export function relativeSizes<Id>(
     bytes.set(nodeId, Math.max(1, usableBytes(limitBytes, code, NO_POSITIONS)));
   const largest = Math.max(...bytes.values());
   return (nodeId) => (largest === Infinity ? 1 : (bytes.get(nodeId) ?? largest) / largest);
-}
-
-function countPositions(groups: readonly LayoutGroup[]): ReadonlyMap<string, PositionCounts> {
-  const counts = new Map<string, { data: number; parity: number }>();
-  for (const { k, holders } of groups) {
-    for (const [position, nodeId] of holders.entries()) {
-      const held = counts.get(nodeId) ?? { data: 0, parity: 0 };
-      held[position < k ? 'data' : 'parity']++;
-      counts.set(nodeId, held);
-    }
-  }
-  return counts;
 }

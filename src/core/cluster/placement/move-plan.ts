@@ -10,7 +10,8 @@ import { isAlive, isInGracePeriod, type Observations, isPresumedDead, isSilent }
 import { machinesOf } from '../membership/machines.js';
 import { bestMove } from './balance.js';
 import { observedNodes } from './observed-nodes.js';
-import { positionBytes, positionWeights } from './position-weights.js';
+import { hasParityDisks } from './position-memory.js';
+import { positionBytes, positionWeights, recordBytes, reportedIndexShare } from './position-weights.js';
 import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
 import { countInZone, zonesOf } from './zones.js';
 
@@ -20,15 +21,20 @@ import { countInZone, zonesOf } from './zones.js';
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
   if (isInGracePeriod(observed)) return undefined;
   const busy = busyNodes(map);
+  const nodes = observedNodes(observed, (nodeId) => !busy.has(nodeId) && isReady(observed, nodeId));
   const placement = {
     k: map.k,
     m: map.m,
     groups: map.groups,
-    nodes: observedNodes(observed, (nodeId) => !busy.has(nodeId) && isReady(observed, nodeId)),
+    nodes,
     usableBytes: observed.usableBytes,
     weightOf: positionWeights(map, observed, observed.lastingWeightOf),
     presentWeightOf: positionWeights(map, observed),
     bytesOf: positionBytes(map.groups, observed),
+    ...(hasParityDisks(nodes) && {
+      recordBytesOf: recordBytes(map.groups, observed),
+      indexShare: reportedIndexShare(map, observed),
+    }),
   };
   const best = bestMove(placement, ({ holders }) => holders.every((id) => isAlive(observed, id) && !busy.has(id)));
   if (best === undefined) return undefined;

@@ -20,12 +20,13 @@ export function observedNodes(
   const nodes = new Map<NodeId, BalancedNode>();
   for (const nodeId of sortedNodeIds([...observed.nodes.keys()])) {
     if (members.size > 0 && !members.has(nodeId)) continue;
-    const { limitBytes = Infinity, roomBytes } = observed.nodes.get(nodeId)?.heartbeat ?? {};
+    const { limitBytes = Infinity, roomBytes, parityDisk } = observed.nodes.get(nodeId)?.heartbeat ?? {};
     const isRecipient = members.has(nodeId) && mayTakeShards(observed, nodeId) && mayReceive(nodeId);
     nodes.set(nodeId, {
       zone: zoneOf(nodeId),
       machine: machineOf(nodeId),
       limitBytes,
+      parityDisk,
       roomBytes: limitBytes === Infinity ? Infinity : roomBytes,
       maxPositions: isRecipient ? shardCapacity(observed, nodeId) : 0,
       isDraining: observed.draining.has(nodeId),

@@ -3,6 +3,7 @@ import type { PositionLoad } from '../leases/heartbeat.js';
 import type { Group } from '../map/cluster-map.js';
 import type { Observations } from '../map/observations.js';
 import type { OfPosition } from './balance.js';
+import { indexShareOf } from './position-memory.js';
 
 const UNIFORM_WEIGHT: OfPosition = () => 1;
 
@@ -77,20 +78,33 @@ function rounded(weight: number): number {
 }
 
 /**
- * Returns the memory of each shard position with its indexes. One whose holder reports none is as large as any of its
+ * Returns the size of each shard position with its indexes. One whose holder reports none is as large as any of its
  * group.
  */
-export function positionBytes(
-  groups: readonly Pick<Group, 'id' | 'holders'>[],
-  { nodes }: Pick<Observations, 'nodes'>,
-): OfPosition {
-  const holdersOf = new Map(groups.map(({ id, holders }) => [id, holders]));
-  const sizes = new Map(groups.map(({ id, holders }) => [id, holders.map(() => 0)]));
-  for (const [nodeId, { heartbeat }] of nodes) {
-    for (const { group, bytes, indexBytes = 0 } of heartbeat.loads) {
-      const [position, ofGroup] = [holdersOf.get(group)?.indexOf(nodeId) ?? -1, sizes.get(group)];
-      if (position >= 0 && ofGroup !== undefined) ofGroup[position] = bytes + indexBytes;
-    }
-  }
+export function positionBytes(groups: readonly Holding[], observed: Pick<Observations, 'nodes'>): OfPosition {
+  return orLargest(figures(groups, observed, ({ bytes, indexBytes = 0 }) => bytes + indexBytes));
+}
+
+/** Works like `positionBytes`, without the indexes. */
+export function recordBytes(groups: readonly Holding[], observed: Pick<Observations, 'nodes'>): OfPosition {
+  return orLargest(figures(groups, observed, ({ bytes }) => bytes));
+}
+
+function orLargest(sizes: ReadonlyMap<number, readonly number[]>): OfPosition {
   return (group, position) => sizes.get(group)?.[position] || Math.max(0, ...(sizes.get(group) ?? []));
+}
+
+/** Returns the share of the data positions that is their indexes. */
+export function reportedIndexShare(
+  { k, groups }: { readonly k: number; readonly groups: readonly Holding[] },
+  observed: Pick<Observations, 'nodes'>,
+): number {
+  const meanOf = (figureOf: (load: PositionLoad) => number): number => {
+    const all = [...figures(groups, observed, figureOf).values()].flatMap((ofGroup) => ofGroup.slice(0, k));
+    return all.reduce((sum, figure) => sum + figure, 0) / all.length;
+  };
+  return indexShareOf(
+    meanOf(({ bytes }) => bytes),
+    meanOf(({ indexBytes = 0 }) => indexBytes),
+  );
 }

@@ -9,17 +9,17 @@
  * pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import type { GroupEpoch } from '../leases/heartbeat.js';
+import type { GroupEpoch, PositionLoad } from '../leases/heartbeat.js';
 import { type ClusterMap, type Group, groupOf, kOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isAlive, isMemberAlive, isRemoved, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 import type { OfPosition } from './balance.js';
-import { relativeSizes } from './layout.js';
 import { observedNodes } from './observed-nodes.js';
-import { assignPositions, type PositionAssignment, positionsThatFit } from './position-assignment.js';
+import { assignByMemory, type PositionAssignment } from './position-assignment.js';
+import type { PositionSizes } from './position-memory.js';
 import { positionBytes } from './position-weights.js';
-import { isFree, mayTakeShards, shardPositionsHeld } from './shard-counts.js';
+import { isFree, mayTakeShards } from './shard-counts.js';
 import { zonesOf } from './zones.js';
 
 /** Positions of evenly spread keys differ by less than this, so that trying them singly would only cost time. */
@@ -78,18 +78,44 @@ function assignFree(map: ClusterMap, observed: Observations): readonly PositionA
  * position also has the indexes of all data positions.
  */
 function currentSizes(map: ClusterMap, observed: Observations): OfPosition {
-  const isCurrent = (nodeId: NodeId): boolean => isAlive(observed, nodeId) && !observed.excluded.has(nodeId);
-  const nodes = new Map([...observed.nodes].filter(([nodeId]) => isCurrent(nodeId)));
+  const nodes = new Map([...observed.nodes].filter(([nodeId]) => isCurrent(observed, nodeId)));
   const reported = positionBytes(map.groups, { nodes });
   return (id, position) => {
     const group = groupOf(map, id);
     if (group === undefined || position < kOf(group)) return reported(id, position);
-    const loads = group.holders
-      .slice(0, kOf(group))
-      .flatMap((holder) => nodes.get(holder)?.heartbeat.loads.find((load) => load.group === id) ?? []);
+    const loads = currentLoads(observed, id, group.holders.slice(0, kOf(group)));
     const indexBytes = loads.reduce((sum, load) => sum + (load.indexBytes ?? 0), 0);
     return Math.max(reported(id, position), ...loads.map(({ bytes }) => bytes + indexBytes));
   };
+}
+
+/** Works like `currentSizes`, but keeps the records apart from the indexes. It returns the largest of each. */
+function largestSizes(groups: readonly Group[], observed: Observations): PositionSizes {
+  let [recordBytes, dataIndexBytes, parityIndexBytes] = [0, 0, 0];
+  for (const group of groups) {
+    const k = kOf(group);
+    const data = currentLoads(observed, group.id, group.holders.slice(0, k));
+    const parity = currentLoads(observed, group.id, group.holders.slice(k));
+    const indexesOf = (loads: readonly PositionLoad[]): number[] => loads.map(({ indexBytes = 0 }) => indexBytes);
+    const knownBytes = indexesOf(data).reduce((sum, bytes) => sum + bytes, 0);
+    const allBytes = Math.max(knownBytes, ...indexesOf(parity));
+    recordBytes = Math.max(recordBytes, ...[...data, ...parity].map(({ bytes }) => bytes));
+    // What a parity holder has beyond the indexes of the live data holders belongs to the others.
+    const absentBytes = (allBytes - knownBytes) / Math.max(1, k - data.length);
+    dataIndexBytes = Math.max(dataIndexBytes, absentBytes, ...indexesOf(data));
+    parityIndexBytes = Math.max(parityIndexBytes, allBytes);
+  }
+  return { recordBytes, dataIndexBytes, parityIndexBytes };
+}
+
+function currentLoads(observed: Observations, id: number, holders: readonly NodeId[]): readonly PositionLoad[] {
+  return holders
+    .filter((holder) => isCurrent(observed, holder))
+    .flatMap((holder) => observed.nodes.get(holder)?.heartbeat.loads.find((load) => load.group === id) ?? []);
+}
+
+function isCurrent(observed: Observations, nodeId: NodeId): boolean {
+  return isAlive(observed, nodeId) && !observed.excluded.has(nodeId);
 }
 
 function absentHolders({ holders, inSync }: Group): readonly NodeId[] {
@@ -122,28 +148,30 @@ export function assignReplacements(
   observed: Observations,
   isVacant: (group: Group, holder: NodeId) => boolean,
 ): readonly PositionAssignment<NodeId>[] {
-  const { usableBytes } = observed;
-  const nodes = observedNodes(observed);
   const bytesOf = currentSizes(map, observed);
   const sizes = map.groups.flatMap((group) =>
     group.holders.flatMap((holder, position) => (isVacant(group, holder) ? bytesOf(group.id, position) : [])),
   );
-  const filled = shardPositionsHeld(map.groups.map(({ inSync }) => ({ holders: inSync.map(({ nodeId }) => nodeId) })));
-  const largest = { k: map.k, m: map.m, usableBytes, positionBytes: Math.max(0, ...sizes) };
-  const capacities = (mayEvict: boolean): ReadonlyMap<NodeId, number> =>
-    new Map(
-      [...nodes].map(([nodeId, node]) => [
-        nodeId,
-        mayEvict ? node.maxPositions : positionsThatFit(node, { ...largest, filled: filled.get(nodeId) ?? 0 }),
-      ]),
-    );
-  const [byEvicting, byRoom] = [capacities(true), capacities(false)];
-  return assignPositions(
-    map.groups,
-    isVacant,
-    (holder) => (isRemoved(observed, holder) ? byEvicting : byRoom),
-    zonesOf(observed),
-    machinesOf(observed.workers),
-    relativeSizes(nodes, map, usableBytes),
-  );
+  const groups = map.groups.map((group) => {
+    const { id, holders, inSync } = group;
+    return { id, holders, group, k: kOf(group), members: inSync.map(({ nodeId }) => nodeId) };
+  });
+  const shardBytes = new Map<NodeId, number>();
+  for (const { id, holders, k, members } of groups) {
+    for (const holder of holders.slice(k).filter((each) => members.includes(each)))
+      shardBytes.set(holder, (shardBytes.get(holder) ?? 0) + (currentLoads(observed, id, [holder])[0]?.bytes ?? 0));
+  }
+  const withVacancy = map.groups.filter((group) => group.holders.some((holder) => isVacant(group, holder)));
+  const takers = {
+    k: map.k,
+    m: map.m,
+    nodes: observedNodes(observed),
+    usableBytes: observed.usableBytes,
+    positionBytes: Math.max(0, ...sizes),
+    sizes: largestSizes(withVacancy, observed),
+    shardBytesOf: (nodeId: NodeId) => shardBytes.get(nodeId) ?? 0,
+    mayEvict: (holder: NodeId) => isRemoved(observed, holder),
+  };
+  const [zoneOf, machineOf] = [zonesOf(observed), machinesOf(observed.workers)];
+  return assignByMemory(groups, ({ group }, holder) => isVacant(group, holder), takers, zoneOf, machineOf);
 }

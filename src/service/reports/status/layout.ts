@@ -4,9 +4,9 @@
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
-import { judgeLayout, type UsableBytes, type Verdict } from '../../../core/cluster/placement/layout.js';
+import { judgeLayout, type LayoutGroup, type UsableBytes } from '../../../core/cluster/placement/layout.js';
+import { hasParityDisks, indexShareOf } from '../../../core/cluster/placement/position-memory.js';
 import { areZonesInformative } from '../../../core/cluster/placement/zones.js';
-import { maxParityMemoryBytes } from '../../../core/cluster/parity-memory.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
 import { layoutGroupsOf } from '../../../core/cluster/service-state.js';
 import { majorityOf } from '../../../core/cluster/view.js';
@@ -15,18 +15,19 @@ import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { machineOf } from './machines.js';
-import { isParityOnDisk, parityDiskBytesOf } from './parity.js';
+import { parityDiskBytesOf } from './parity.js';
 
 export function layoutOf(report: ClusterReport, map: MapReport): PlannedLayout {
   const { k, m } = map;
   const nodes = new Map<string, BalancedNode>();
   for (const node of report.nodes) {
     if (node.ecc === undefined) continue;
-    const { zone, mostPlaces, refillPauseMs, roomBytes } = node.ecc;
+    const { zone, mostPlaces, refillPauseMs, roomBytes, parityDisk } = node.ecc;
     const [limitBytes, maxPositions] = [node.capBytes || Infinity, refillPauseMs > 0 ? 0 : mostPlaces];
-    nodes.set(node.nodeId, { zone, machine: machineOf(node), limitBytes, maxPositions, roomBytes });
+    nodes.set(node.nodeId, { zone, machine: machineOf(node), limitBytes, maxPositions, roomBytes, parityDisk });
   }
   const groups = layoutGroupsOf(map, isUpIn(report));
+  const { bytes, indexShare } = averagePositionOf(report, groups, hasParityDisks(nodes));
   return {
     k,
     m,
@@ -34,7 +35,8 @@ export function layoutOf(report: ClusterReport, map: MapReport): PlannedLayout {
     groups,
     ...votesOf(report),
     removedHolders: removedHolders(report),
-    dataBytes: positionBytesOf(report, groups) * groups.reduce((sum, group) => sum + group.k, 0),
+    dataBytes: bytes * groups.reduce((sum, group) => sum + group.k, 0),
+    indexShare,
   };
 }
 
@@ -64,11 +66,29 @@ export function votesOf(report: ClusterReport): Pick<PlannedLayout, 'voters' | '
   return { voters, votesNeeded, silentVoters: down.slice(0, count - voters.length) };
 }
 
-/** Returns the average size of a position that is in sync, in memory and on disk. */
-function positionBytesOf({ nodes }: ClusterReport, groups: readonly { readonly members: readonly string[] }[]): number {
-  let bytes = nodes.reduce((sum, node) => sum + parityDiskBytesOf(node), 0);
-  for (const { bytesFor } of nodes) for (const use of ['live', 'dead', 'index', 'parity']) bytes += bytesFor[use] ?? 0;
-  return bytes / Math.max(1, groups.flatMap(({ members }) => members).length);
+/**
+ * Returns the average size of a position that is in sync, in memory and on disk.
+ * @param isOnDisk Whether parity is on disk. The result is then that of a data position, since the kinds differ.
+ */
+function averagePositionOf(
+  { nodes }: ClusterReport,
+  groups: readonly Required<LayoutGroup>[],
+  isOnDisk: boolean,
+): { readonly bytes: number; readonly indexShare: number } {
+  const sumOf = (use: string): number => nodes.reduce((sum, { bytesFor }) => sum + (bytesFor[use] ?? 0), 0);
+  const diskBytes = nodes.reduce((sum, node) => sum + parityDiskBytesOf(node), 0);
+  // The number of indexes in each position.
+  const indexes = groups.flatMap(({ k, holders, members }) =>
+    members.map((nodeId) => (isOnDisk && holders.indexOf(nodeId) >= k ? k : 1)),
+  );
+  const recordBytes = (sumOf('live') + sumOf('dead') + sumOf('parity') + diskBytes) / Math.max(1, indexes.length);
+  const indexBytes =
+    sumOf('index') /
+    Math.max(
+      1,
+      indexes.reduce((sum, count) => sum + count, 0),
+    );
+  return { bytes: recordBytes + indexBytes, indexShare: isOnDisk ? indexShareOf(recordBytes, indexBytes) : 0 };
 }
 
 /** Returns the memory model under the cluster's eviction policy. */
@@ -94,25 +114,6 @@ export interface LayoutSummary {
 /** Less unusable memory than this share of a node's limit is the rounding to whole positions. */
 const NOTABLE_UNUSABLE_SHARE = 0.15;
 
-/** Extends a memory model by the parity that a node keeps on disk once its data positions have filled the memory. */
-function withParityOnDisk(usableBytes: UsableBytes): UsableBytes {
-  return (limitBytes, code, counts) => {
-    const bytes = usableBytes(limitBytes, code, counts);
-    const { data, parity } = counts.data > 0 ? counts : { data: code.k, parity: code.m };
-    return Math.max(bytes, ((bytes - maxParityMemoryBytes(parity)) * (data + parity)) / data);
-  };
-}
-
-/** Works like `judgeLayout`, which takes all parity to be in memory. */
-function judgeWithParityOnDisk(layout: PlannedLayout, usableBytes: UsableBytes): Verdict {
-  const verdict = judgeLayout(layout, withParityOnDisk(usableBytes));
-  const memoryShare = layout.k / (layout.k + layout.m);
-  const unusable = [...verdict.unusableBytes].map(
-    ([nodeId, bytes]) => [nodeId, Math.floor(bytes * memoryShare)] as const,
-  );
-  return { ...verdict, unusableBytes: new Map(unusable) };
-}
-
 /**
  * @param report The cluster whose layout this is, or will be.
  * @param showsZones A comparison needs the figure on both sides.
@@ -122,8 +123,7 @@ export function summarizeLayout(
   report: ClusterReport,
   showsZones = hasZones(layout),
 ): LayoutSummary {
-  const judge = isParityOnDisk(report) ? judgeWithParityOnDisk : judgeLayout;
-  const { tolerance, capacityBytes, unusableBytes, healableBytes } = judge(layout, usableBytesOf(report));
+  const { tolerance, capacityBytes, unusableBytes, healableBytes } = judgeLayout(layout, usableBytesOf(report));
   const isNotable = ([nodeId, bytes]: readonly [string, number]): boolean =>
     bytes >= NOTABLE_UNUSABLE_SHARE * (layout.nodes.get(nodeId)?.limitBytes ?? Infinity);
   return {

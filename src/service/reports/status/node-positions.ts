@@ -1,13 +1,7 @@
 /** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
-import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
-import { relativeSizes } from '../../../core/cluster/placement/layout.js';
-import {
-  assignPositions,
-  type GroupPositions,
-  positionsThatFit,
-} from '../../../core/cluster/placement/position-assignment.js';
-import { shardPositionsHeld } from '../../../core/cluster/placement/shard-counts.js';
-import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import { takersOf } from '../../../core/cluster/placement/forecast.js';
+import { assignByMemory, type GroupPositions } from '../../../core/cluster/placement/position-assignment.js';
+import type { ClusterReport } from '../cluster-report.js';
 import { layoutOf, usableBytesOf } from './layout.js';
 
 export interface NodeAssignment {
@@ -59,18 +53,21 @@ export interface Successors {
  * cluster/placement/replacement-plan.ts chooses them.
  */
 export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[]): Successors {
-  const groups = positionsOfGroups(report);
+  if (report.map === undefined) return { nodes: [], withoutCapacity: 0 };
+  const layout = layoutOf(report, report.map);
+  const groups = positionsOfGroups(report).map((group, i) => {
+    const { k = layout.k, members = [] } = layout.groups[i] ?? {};
+    return { ...group, k, members };
+  });
   const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
-  const nodes = report.map === undefined ? new Map<string, BalancedNode>() : layoutOf(report, report.map).nodes;
-  const recipients = new Map(nodeIds.map((holder) => [holder, eligibleRecipients(others, report, holder)]));
-  const assigned = assignPositions(
-    groups,
-    (_, holder) => nodeIds.includes(holder),
-    (holder) => recipients.get(holder) ?? new Map(),
-    (other) => nodes.get(other)?.zone ?? '',
-    (other) => nodes.get(other)?.machine ?? other,
-    report.map && relativeSizes(nodes, report.map, usableBytesOf(report)),
+  const nodes = new Map(
+    [...layout.nodes].map(([nodeId, node]) => [nodeId, nodeIds.includes(nodeId) ? { ...node, maxPositions: 0 } : node]),
   );
+  const assigned = assignByMemory(groups, (_, holder: string) => nodeIds.includes(holder), {
+    ...takersOf({ ...layout, nodes }, usableBytesOf(report)),
+    // Nodes evict only for a holder that was removed (I130).
+    mayEvict: (holder) => !report.nodes.some(({ nodeId }) => nodeId === holder),
+  });
   const holders = holdersById(groups);
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => holders.get(group)?.includes(other.nodeId) === false);
@@ -89,28 +86,4 @@ function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<stri
 
 function holdersById(groups: readonly GroupPositions<string>[]): ReadonlyMap<number, readonly string[]> {
   return new Map(groups.map(({ id, holders }) => [id, holders]));
-}
-
-/** Returns the candidate nodes with the number of shard positions that each can hold. */
-function eligibleRecipients(
-  nodes: readonly NodeReport[],
-  report: ClusterReport,
-  replaced: string,
-): ReadonlyMap<string, number> {
-  const capacities = capacitiesOf(report, !report.nodes.some(({ nodeId }) => nodeId === replaced));
-  return new Map(nodes.map(({ nodeId }) => [nodeId, capacities.get(nodeId) ?? 0]));
-}
-
-/** Returns how many shard positions each running node can hold. Nodes evict only for a holder that was removed (I130). */
-function capacitiesOf(report: ClusterReport, mayEvict: boolean): ReadonlyMap<string, number> {
-  if (report.map === undefined) return new Map();
-  const { k, m, nodes, groups, dataBytes } = layoutOf(report, report.map);
-  const filled = shardPositionsHeld(groups.map(({ members = [] }) => ({ holders: members })));
-  const replacing = { k, m, usableBytes: usableBytesOf(report), positionBytes: dataBytes / (k * groups.length) };
-  return new Map(
-    [...nodes].map(([nodeId, node]) => [
-      nodeId,
-      mayEvict ? node.maxPositions : positionsThatFit(node, { ...replacing, filled: filled.get(nodeId) ?? 0 }),
-    ]),
-  );
 }

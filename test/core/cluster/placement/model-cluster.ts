@@ -7,6 +7,7 @@ import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { Code } from '../../../../src/core/cluster/code-layout.js';
 import { GROUPS_PER_NODE } from '../../../../src/core/cluster/default-layout.js';
+import type { ParityDisk } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { type ClusterMap, EMPTY_MAP, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { reportMap } from '../../../../src/core/cluster/map/map-report.js';
@@ -25,11 +26,14 @@ import { heartbeatOf, NOW, observe, TIMINGS } from '../some-observations.js';
 export const MIB = 2 ** 20;
 export const GIB = 2 ** 30;
 
+export const LARGE_DISK: ParityDisk = { cacheBytes: 32 * MIB, smallShardBytes: 2 * MIB, maxBytes: 2 ** 50 };
+
 export interface Machine {
   readonly zone: string;
   /** The limit of each worker. */
   readonly limitBytes: number;
   readonly workers?: number;
+  readonly parityDisk?: ParityDisk | undefined;
 }
 
 interface ModelNode extends Machine {
@@ -62,7 +66,9 @@ export class ModelCluster {
   /** How often each kind of step was taken. */
   readonly steps = { votes: 0, moves: 0, replacements: 0 };
   map: ClusterMap;
+  /** The size of a data position, and the share of that which is its index. */
   positionBytes = 0;
+  indexShare = 0;
   /** The node of each Raft id. */
   private readonly raftIds = new Map<number, NodeId>();
   private readonly lostDisks = new Set<number>();
@@ -115,6 +121,10 @@ export class ModelCluster {
 
   positionsOf(nodeId: string): number {
     return this.map.groups.filter(({ holders }) => holders.includes(nodeId as NodeId)).length;
+  }
+
+  dataPositionsOf(nodeId: string): number {
+    return this.map.groups.filter(({ holders }) => holders.slice(0, this.code.k).includes(nodeId as NodeId)).length;
   }
 
   workersOf(machine: string): NodeId[] {
@@ -187,18 +197,21 @@ export class ModelCluster {
   report(): ClusterReport {
     const leader = this.leader();
     const nodes = [...this.nodes.values()].map((node, i): NodeReport => {
-      const { nodeId, machine, zone, limitBytes } = node;
+      const { nodeId, machine, zone, limitBytes, parityDisk } = node;
       const name = { nodeId, ...(machine !== nodeId && { workerOf: machine }) };
       if (!node.isUp) return reportOf(i + 1, 'ecc', { ...name, ...DOWN });
       const vote = this.voters.find((raftId) => this.nodeOf(raftId) === node);
       const { incarnation } = memberOf(nodeId);
+      const [positions, indexBytes] = [this.positionsOf(nodeId), this.indexShare * this.positionBytes];
+      const indexes = positions + (this.code.k - 1) * (positions - this.dataPositionsOf(nodeId));
+      const memory = { mostPlaces: node.maxPositions, parityDisk, ...this.roomOf(node) };
       return reportOf(i + 1, 'ecc', {
         ...name,
         role: vote === undefined ? 'learner' : vote === leader ? 'leader' : 'follower',
         clusterSize: this.voters.length,
         capBytes: limitBytes === Infinity ? 0 : limitBytes,
-        bytesFor: { live: this.positionsOf(nodeId) * this.positionBytes },
-        ecc: eccOf(i + 1, { ...this.code, incarnation, zone, mostPlaces: node.maxPositions, ...this.roomOf(node) }),
+        bytesFor: { live: positions * (this.positionBytes - indexBytes), index: indexes * indexBytes },
+        ecc: eccOf(i + 1, { ...this.code, incarnation, zone, ...memory }),
       });
     });
     const [up, needed] = [nodes.filter((node) => node.up).length, this.majority()];
@@ -209,14 +222,18 @@ export class ModelCluster {
   observe(): Observations {
     const all = [...this.nodes.values()];
     const observationOf = (node: ModelNode): NodeObservation => {
-      const { nodeId, zone, limitBytes, maxPositions } = node;
+      const { nodeId, zone, limitBytes, maxPositions, parityDisk } = node;
+      const indexBytes = this.indexShare * this.positionBytes;
       const loads = this.map.groups
         .filter(({ holders }) => holders.includes(nodeId))
-        .map(({ id }) => ({ group: id, bytes: this.positionBytes, processor: 0 }));
+        .map(({ id, holders }) => {
+          const indexes = holders.indexOf(nodeId) < this.code.k ? 1 : this.code.k;
+          return { group: id, bytes: this.positionBytes - indexBytes, indexBytes: indexes * indexBytes, processor: 0 };
+        });
       const limit = limitBytes === Infinity ? {} : { limitBytes, ...this.roomOf(node) };
       return {
         incarnation: memberOf(nodeId).incarnation,
-        heartbeat: heartbeatOf(memberOf(nodeId), { zone, loads, mostPlaces: maxPositions, ...limit }),
+        heartbeat: heartbeatOf(memberOf(nodeId), { zone, loads, mostPlaces: maxPositions, parityDisk, ...limit }),
         sinceMs: 0,
         lastHeardMs: node.isUp ? NOW : NOW - REPLACE_AFTER_MS,
         silenceLimitMs: TIMINGS.heartbeatTimeoutMs,
@@ -335,7 +352,19 @@ export class ModelCluster {
   }
 
   private freeBytesOf(node: ModelNode): number {
-    return this.usableBytesOf(node) - this.positionsOf(node.nodeId) * this.positionBytes;
+    return this.usableBytesOf(node) - this.memoryOf(node)(this.positionBytes);
+  }
+
+  /** Returns the node's memory as a function of the size of a data position. */
+  private memoryOf({ nodeId, parityDisk }: ModelNode): (positionBytes: number) => number {
+    const data = this.dataPositionsOf(nodeId);
+    const parity = this.positionsOf(nodeId) - data;
+    const { cacheBytes = Infinity, smallShardBytes = 0, maxBytes = 0 } = parityDisk ?? {};
+    return (positionBytes) => {
+      const shardBytes = parity * (1 - this.indexShare) * positionBytes;
+      const counted = Math.max(Math.min(shardBytes, cacheBytes + parity * smallShardBytes), shardBytes - maxBytes);
+      return (data + parity * this.code.k * this.indexShare) * positionBytes + counted;
+    };
   }
 
   private roomOf(node: ModelNode): { readonly roomBytes?: number } {
@@ -350,8 +379,11 @@ export class ModelCluster {
     const largest = limits.length === 0 ? Infinity : Math.max(...limits);
     const perPosition = all
       .filter(({ nodeId }) => this.positionsOf(nodeId) > 0)
-      .map(({ nodeId, limitBytes }) => {
-        return this.usableBytesOf({ nodeId, limitBytes: Math.min(limitBytes, largest) }) / this.positionsOf(nodeId);
+      .map((node) => {
+        const { nodeId, limitBytes } = node;
+        const bytes = this.usableBytesOf({ nodeId, limitBytes: Math.min(limitBytes, largest) });
+        const isPlain = bytes === Infinity || (node.parityDisk === undefined && this.indexShare === 0);
+        return isPlain ? bytes / this.positionsOf(nodeId) : largestWithin(bytes, this.memoryOf(node));
       });
     return Math.max(0, Math.min(...perPosition));
   }
@@ -413,6 +445,13 @@ export class ModelCluster {
     this.raftIds.delete(raftId);
     this.voters = this.voters.filter((other) => other !== raftId);
   }
+}
+
+/** Searches the largest size whose memory is at most `bytes`. */
+function largestWithin(bytes: number, memoryOf: (size: number) => number): number {
+  let size = 0;
+  for (let step = 2 ** 44; step >= 2 ** -8; step /= 2) if (memoryOf(size + step) <= bytes) size += step;
+  return size;
 }
 
 function locationOf({ zone, machine, workers = 1 }: ModelNode): Location {

@@ -9,7 +9,7 @@ import { layoutSummaryOf } from '../../../../src/service/reports/status/layout.j
 import { overviewOf } from '../../../../src/service/reports/status/overview.js';
 import { isParityOnDisk } from '../../../../src/service/reports/status/parity.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../../cli/some-reports.js';
-import { GIB, machinesIn, ModelCluster } from '../../../core/cluster/placement/model-cluster.js';
+import { GIB, LARGE_DISK, machinesIn, ModelCluster } from '../../../core/cluster/placement/model-cluster.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 
 const MIB = 1024 ** 2;
@@ -25,10 +25,12 @@ interface Parity {
 
 function withParity(report: ClusterReport, parity: Parity): ClusterReport {
   const { persist, memoryBytes, diskBytes, awaitsJournal = false } = parity;
+  const parityDisk = persist === 'everysec' && diskBytes !== undefined ? LARGE_DISK : undefined;
+  const persistence = { ...DISK, persist, awaitsJournal };
   const nodes = report.nodes.map((node): NodeReport => ({
     ...node,
     bytesFor: { ...node.bytesFor, parity: memoryBytes },
-    ecc: node.ecc && { ...node.ecc, parityDiskBytes: diskBytes, persistence: { ...DISK, persist, awaitsJournal } },
+    ecc: node.ecc && { ...node.ecc, parityDiskBytes: diskBytes, parityDisk, persistence },
   }));
   return { ...report, nodes };
 }
@@ -71,9 +73,17 @@ test('the overview has the parity on disk of each node, and its sum', () => {
 
 test.each([0, GIB, undefined])('a report of %s bytes on disk is received as it was sent', (parityDiskBytes) => {
   const empty = NodeStatusResponse.decode(new Uint8Array());
-  const ecc = { ...eccOf(1), parityDiskBytes, persistence: undefined, lostGroups: [], transfers: [] };
+  const ecc = {
+    ...eccOf(1),
+    parityDiskBytes,
+    parityDisk: LARGE_DISK,
+    persistence: undefined,
+    lostGroups: [],
+    transfers: [],
+  };
   const received = NodeStatusResponse.decode(NodeStatusResponse.encode({ ...empty, ecc }).finish());
   expect(received.ecc?.parityDiskBytes).toBe(parityDiskBytes);
+  expect(received.ecc?.parityDisk).toEqual(LARGE_DISK);
 });
 
 test('parity is on disk only if all running nodes have a journal and this release', () => {

@@ -443,7 +443,20 @@ export interface EccStatus {
     | number
     | undefined;
   /** The size of the node's parity shards that are on disk and not in memory. Nodes of 0.11.0 omit it. */
-  parityDiskBytes?: number | undefined;
+  parityDiskBytes?:
+    | number
+    | undefined;
+  /** Set if the node keeps its parity on disk, or would if it had any. */
+  parityDisk: ParityDiskStatus | undefined;
+}
+
+/** How much of a node's parity shards counts towards its memory limit. */
+export interface ParityDiskStatus {
+  /** The shards count up to the size of the node's cache, plus `small_shard_bytes` for each parity position. */
+  cacheBytes: number;
+  smallShardBytes: number;
+  /** The most that the disk takes, including what it has now. Further shards count too. */
+  maxBytes: number;
 }
 
 export interface PersistenceStatus {
@@ -4108,6 +4121,7 @@ function createBaseEccStatus(): EccStatus {
     roomBytes: undefined,
     replaceAfterMs: undefined,
     parityDiskBytes: undefined,
+    parityDisk: undefined,
   };
 }
 
@@ -4164,6 +4178,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.parityDiskBytes !== undefined) {
       writer.uint32(184).uint64(message.parityDiskBytes);
+    }
+    if (message.parityDisk !== undefined) {
+      ParityDiskStatus.encode(message.parityDisk, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -4317,6 +4334,82 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.parityDiskBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.parityDisk = ParityDiskStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseParityDiskStatus(): ParityDiskStatus {
+  return { cacheBytes: 0, smallShardBytes: 0, maxBytes: 0 };
+}
+
+export const ParityDiskStatus: MessageFns<ParityDiskStatus> = {
+  encode(message: ParityDiskStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cacheBytes !== 0) {
+      writer.uint32(8).uint64(message.cacheBytes);
+    }
+    if (message.smallShardBytes !== 0) {
+      writer.uint32(16).uint64(message.smallShardBytes);
+    }
+    if (message.maxBytes !== 0) {
+      writer.uint32(24).uint64(message.maxBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ParityDiskStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseParityDiskStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.cacheBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.smallShardBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.maxBytes = longToNumber(reader.uint64());
             continue;
           }
         }
