@@ -13,7 +13,7 @@ import type { ReshapeCommand } from '../map/map-commands.js';
 import { reportShape, type ShapeReport } from '../map/map-report.js';
 import { isAlive, isRemoved, type NodeObservation, type Observations } from '../map/observations.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
-import { judgeLayout } from '../placement/layout.js';
+import { judgeTolerance } from '../placement/layout.js';
 import { placeGroups } from '../placement/new-groups.js';
 import { observedNodes } from '../placement/observed-nodes.js';
 import { mayTakeShards } from '../placement/shard-counts.js';
@@ -153,7 +153,7 @@ function outline(action: string, from: Shape, to: Shape, observed: Observations)
   const planned = (shape: Shape): PlannedShape => {
     const groups = shape.holders.map((holders) => ({ k: shape.k, holders, members: holders }));
     // A reshape changes no vote.
-    const { ofShards } = judgeLayout({ ...shape, groups, nodes, voters: [], votesNeeded: 0 }, observed.usableBytes);
+    const { ofShards } = judgeTolerance({ groups, nodes, voters: [], votesNeeded: 0 });
     return { ...reportShape(shape), ...(hasZones && groups.length > 0 && { zonesMayFail: ofShards.zones }) };
   };
   return { action, from: planned(from), to: planned(to), mapIndex: observed.mapIndex, ...NO_FORECAST };

@@ -3,16 +3,18 @@
  * (docs/internals/reshaping.md). Pure.
  *
  * It assumes that data is even within a partition, that a target is full before its switch, and that the parity and
- * indexes of a source are freed only with its last slot. Dead bytes count as data, although they are not copied.
+ * indexes of a source are freed only with its last slot. Dead bytes count as data, although they are not copied. Parity
+ * shards count only as far as a node does not keep them on disk.
  */
 import type { NodeId } from '../../../base/ids.js';
 import { evenRange, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import type { Code } from '../../cluster/code-layout.js';
-import type { PositionLoad } from '../../cluster/leases/heartbeat.js';
+import type { ParityDisk, PositionLoad } from '../../cluster/leases/heartbeat.js';
 import { type ClusterMap, groupOf, kOf, type Shape } from '../../cluster/map/cluster-map.js';
 import type { Observations } from '../../cluster/map/observations.js';
 import { shareOfSlots, slotTableOf } from '../../cluster/map/slot-table.js';
 import { sortedNodeIds } from '../../cluster/default-layout.js';
+import { bytesOnDisk } from '../../cluster/placement/position-memory.js';
 import { finishedGroups, owningGroups, widestCodeOf } from '../../cluster/reshape/reshape.js';
 import type { MemoryForecast, MemoryModel, NodeForecast } from '../../cluster/reshape/shape-plan.js';
 import type { SegmentLayout } from '../../store/segments/layout.js';
@@ -61,6 +63,8 @@ interface Position {
   readonly isParity: boolean;
   readonly partitions: number;
   readonly bytes: number;
+  /** The part of `bytes` that is parity shards. */
+  readonly shardBytes: number;
   /** The share of that cost which is for slots that another group owns. */
   readonly duplicateShare: number;
 }
@@ -118,13 +122,18 @@ function positionsOf(group: ReplayedGroup, sizes: SlotSizes, isTarget: boolean):
   const { holders, partitions, slots, movedBelow } = group;
   const duplicateShareOf = ({ first, last }: SlotRange): number =>
     isTarget ? 1 : Math.min(1, Math.max(0, (movedBelow - first) / (last + 1 - first)));
-  const parityBytes = Math.max(...partitions.map((range) => sizes.dataIn(range))) + sizes.indexIn(slots);
-  const parity = { isParity: true, partitions: partitions.length, bytes: parityBytes };
+  const shardBytes = Math.max(...partitions.map((range) => sizes.dataIn(range)));
+  const parity = {
+    isParity: true,
+    partitions: partitions.length,
+    bytes: shardBytes + sizes.indexIn(slots),
+    shardBytes,
+  };
   return holders.map((nodeId, position) => {
     const range = partitions[position];
     if (range === undefined) return { nodeId, ...parity, duplicateShare: duplicateShareOf(slots) };
     const bytes = sizes.dataIn({ first: Math.max(range.first, movedBelow), last: range.last }) + sizes.indexIn(range);
-    return { nodeId, isParity: false, partitions: 1, bytes, duplicateShare: duplicateShareOf(range) };
+    return { nodeId, isParity: false, partitions: 1, bytes, shardBytes: 0, duplicateShare: duplicateShareOf(range) };
   });
 }
 
@@ -169,16 +178,17 @@ function sumIn(sums: Float64Array, { first, last }: SlotRange): number {
 
 /** Follows the shard positions of one node through the replay, and compares them with its memory limit. */
 class NodeReplay {
-  /** The memory of its values, parity and indexes. */
-  bytes = 0;
   private readonly nodeId: NodeId;
   private readonly layout: SegmentLayout;
   /** 0 for no limit. */
   private readonly limitBytes: number;
   private readonly freeBytes: number;
+  private readonly parityDisk: ParityDisk | undefined;
+  /** The size of its positions in memory and on disk, and the part of that which is parity shards. */
+  private readonly held = { bytes: 0, shardBytes: 0 };
   private readonly counts = { data: 0, parity: 0, partitions: 0 };
-  /** What is held for slots that are stored twice: bytes, segments that are reserved, and grants. */
-  private readonly duplicates = { bytes: 0, units: 0, grants: 0 };
+  /** What is held for slots that are stored twice: those two sizes, segments that are reserved, and grants. */
+  private readonly duplicates = { bytes: 0, shardBytes: 0, units: 0, grants: 0 };
   /** The memory in use that the replay does not explain, such as logs and holes in the pool. It is taken as constant. */
   private otherBytes = 0;
   private beforeBytes = 0;
@@ -188,19 +198,27 @@ class NodeReplay {
   private policy: 'noeviction' | undefined;
 
   constructor(nodeId: NodeId, { nodes }: Observations, layout: SegmentLayout) {
-    const { limitBytes = 0, freeBytes = 0 } = nodes.get(nodeId)?.heartbeat ?? {};
+    const { limitBytes = 0, freeBytes = 0, parityDisk } = nodes.get(nodeId)?.heartbeat ?? {};
     this.nodeId = nodeId;
     this.layout = layout;
     this.limitBytes = limitBytes;
     this.freeBytes = freeBytes;
+    this.parityDisk = parityDisk;
+  }
+
+  /** The memory of its values, parity and indexes. */
+  get bytes(): number {
+    return this.held.bytes - this.onDisk(this.held.shardBytes);
   }
 
   /** Adds a position, or with a sign of -1 removes it. */
-  hold({ isParity, partitions, bytes, duplicateShare }: Position, sign: 1 | -1): void {
-    this.bytes += sign * bytes;
+  hold({ isParity, partitions, bytes, shardBytes, duplicateShare }: Position, sign: 1 | -1): void {
+    this.held.bytes += sign * bytes;
+    this.held.shardBytes += sign * shardBytes;
     this.counts[isParity ? 'parity' : 'data'] += sign;
     this.counts.partitions += sign * partitions;
     this.duplicates.bytes += sign * duplicateShare * bytes;
+    this.duplicates.shardBytes += sign * duplicateShare * shardBytes;
     this.duplicates.units += sign * duplicateShare * positionReserveBytes(partitions, 1);
     if (isParity) this.duplicates.grants += sign * duplicateShare * partitions;
   }
@@ -219,15 +237,16 @@ class NodeReplay {
   }
 
   check(code: Code, narrowestNodes?: number): void {
-    const { limitBytes, duplicates } = this;
+    const { limitBytes, held, duplicates } = this;
     this.peakBytes = Math.max(this.peakBytes, this.bytes);
     if (limitBytes === 0) return;
     const shape = { ...this.shapeFor(code), narrowestNodes };
     const slack = slackBytes(limitBytes, shape, this.policy);
     const unit = unitBytes(limitBytes, shape);
     const marginBytes = duplicates.units < 1 ? 0 : MARGIN_SHARE * duplicates.bytes + MARGIN_UNITS * unit;
-    const duplicateBytes =
-      duplicates.bytes + marginBytes + duplicates.units * unit + duplicates.grants * this.extraGrantBytes(shape);
+    const diskBytes = this.onDisk(held.shardBytes) - this.onDisk(held.shardBytes - duplicates.shardBytes);
+    const reservedBytes = duplicates.units * unit + duplicates.grants * this.extraGrantBytes(shape);
+    const duplicateBytes = duplicates.bytes - diskBytes + marginBytes + reservedBytes;
     const borrowedBytes = Math.min(duplicateBytes, RESHAPE_SLACK_SHARE * slack);
     const demandBytes = this.demandBytes(shape) + marginBytes;
     const missingBytes = Math.round(demandBytes + this.otherBytes + slack - borrowedBytes - limitBytes);
@@ -244,6 +263,10 @@ class NodeReplay {
     const [beforeBytes, peakBytes] = [Math.round(this.beforeBytes), Math.round(this.peakBytes)];
     const afterBytes = Math.max(0, Math.round(this.bytes));
     return { nodeId, beforeBytes, peakBytes, afterBytes, limitBytes, neededLimitBytes };
+  }
+
+  private onDisk(shardBytes: number): number {
+    return bytesOnDisk(this.parityDisk, this.counts.parity, shardBytes);
   }
 
   /** Each partition has about one segment open or granted, beside the reserve. */

@@ -1,6 +1,6 @@
 /** Tests the plan of a reshape, together with the memory model that it is used with. */
 import { describe, expect, test } from 'vitest';
-import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.js';
+import type { DataReport, ParityDisk } from '../../../../src/core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { type PlannedReshape, planReshape } from '../../../../src/core/cluster/reshape/shape-plan.js';
@@ -12,6 +12,7 @@ import {
 } from '../../../../src/core/replication/memory/memory-reserve.js';
 import { reshapeMemory } from '../../../../src/core/replication/memory/reshape-memory.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { LARGE_DISK } from '../placement/model-cluster.js';
 import { applyAll, newMap, node, nodes } from '../some-maps.js';
 import { observe } from '../some-observations.js';
 import { migrated, reshaping } from './some-reshapes.js';
@@ -29,6 +30,7 @@ interface Cluster {
   readonly isFull?: boolean;
   /** The limit to which that of the full nodes has been raised since. */
   readonly raisedMib?: number;
+  readonly parityDisk?: ParityDisk;
   readonly zones?: number;
   readonly down?: number;
   readonly observed?: Partial<Observations>;
@@ -45,7 +47,11 @@ function plan(request: Partial<Parameters<typeof planReshape>[2]>, cluster: Clus
     return { loads, limitBytes: raisedMib * MIB, freeBytes: (freeMib + raisedMib - limitMib) * MIB };
   };
   const changes = nodes(count).map((_, i) => {
-    const report = { ...reportOf(i + 1), zone: zones === undefined ? '' : `zone-${i % zones}` };
+    const report = {
+      ...reportOf(i + 1),
+      parityDisk: cluster.parityDisk,
+      zone: zones === undefined ? '' : `zone-${i % zones}`,
+    };
     return [i + 1, { report, heardMsAgo: i + 1 === down ? 10_000 : 50 }] as const;
   });
   const observed = observe(map, count, Object.fromEntries(changes), {
@@ -107,6 +113,19 @@ describe('a plan', () => {
     const full = { limitMib: 2_048, positionMib: 88, isFull: true };
     expect(plan({ k: 4, m: 1 }, { ...full, map: newMap(3, 2, 4) }).plan.refusal).toBeUndefined();
     expect(plan({ k: 3, m: 2 }, { ...full, map: newMap(4, 1, 4) }).plan.refusal?.code).toBe('STORE_FULL');
+  });
+
+  test('counts the cache and the small shards of parity on disk, also on nodes that have none yet', () => {
+    const { nodes: all } = plan({ k: 3, m: 2 }, { positionMib: 100, parityDisk: LARGE_DISK }).plan;
+    expect(all.map(({ beforeBytes }) => Math.round(beforeBytes / MIB))).toEqual([840, 840, 840, 0, 0]);
+    expect(all.map(({ afterBytes }) => Math.round(afterBytes / MIB))).toEqual([528, 528, 528, 528, 528]);
+  });
+
+  test('lets a costlier code take disk instead of memory, if the disks have room', () => {
+    const cluster = { map: newMap(4, 1, 4), positionMib: 80, limitMib: 2_048 };
+    const refusalWith = (maxBytes: number) =>
+      plan({ k: 3, m: 2 }, { ...cluster, parityDisk: { ...LARGE_DISK, maxBytes } }).plan.refusal?.code;
+    expect([refusalWith(1_024 * MIB), refusalWith(0)]).toEqual([undefined, 'STORE_FULL']);
   });
 
   test('names a memory limit under which the reshape fits', () => {
