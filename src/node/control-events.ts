@@ -21,6 +21,8 @@ import type { NodeSettings } from './config/node-settings.js';
 import type { SettingLeases } from './config/setting-leases.js';
 import { TimingAdvisor } from './config/timing-advice.js';
 import { DerivedMemoryRules } from './memory/memory-limit.js';
+import { keepsParityOnDisk } from '../core/cluster/parity-memory.js';
+import { SETTINGS } from './config/settings.js';
 import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
 import type { KnownHealth } from './monitoring/known-health.js';
@@ -209,10 +211,19 @@ export class ControlEvents {
 
   private maybeWarnOfUnusableMemory(): void {
     if (this.publishedMap === undefined) return;
-    const { config, settings, logger } = this.deps;
+    const { config, settings, dataPlane, logger } = this.deps;
     const { maxBytes } = settings.memoryRules;
     const heapLimitBytes = getHeapStatistics().heap_size_limit;
-    const node = { nodeId: config.nodeId, maxBytes, workers: config.machine?.workers ?? 1, heapLimitBytes };
+    const isParityOnDisk = keepsParityOnDisk(
+      dataPlane.currentView?.persist ?? config.ecc?.persist ?? SETTINGS.persist.default,
+    );
+    const node = {
+      nodeId: config.nodeId,
+      maxBytes,
+      workers: config.machine?.workers ?? 1,
+      heapLimitBytes,
+      isParityOnDisk,
+    };
     const warning = unusableMemoryWarning(node, this.publishedMap);
     if (warning !== undefined && warning !== this.memoryWarning) logger.warn({ maxBytes }, warning);
     this.memoryWarning = warning;

@@ -35,8 +35,8 @@ export default class Estimate extends BaseCommand {
   static override summary = 'Plan a cluster for your data and load, and compare its monthly bill with that of Valkey';
   static override description =
     'Measures a sample in the real store, and plans the memory, cores, disk and settings of a cluster, whose shape ' +
-    '--zones, --mode, --nodes, --k and --m choose. It prices memory, cores and traffic between zones, also for Valkey ' +
-    'with one and two replicas, and with reads from them. It needs no cluster, and only reads from a server.';
+    '--zones, --mode, --nodes, --k and --m choose. It prices memory, cores, disks and traffic between zones, also for Valkey ' +
+    'with up to two replicas, and with reads from them. It needs no cluster, and only reads from a server.';
   static override examples = [
     '<%= config.bin %> estimate --data-size 200gb --value-size 300 --reads 50k --writes 2k --zones 3',
     '<%= config.bin %> estimate redis://10.0.0.9:6379 --zones 3 --traffic-price 0',

@@ -1,12 +1,14 @@
 /** Checks what a client needs from a cluster: enough responding nodes, and clocks that agree. */
+import { diskBytesFor } from '../../actors/ecc/disk/disk-budget.js';
 import { parseAddress } from '../../base/address.js';
+import { formatBytes } from '../../base/amounts.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
 import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from '../../service/reports/status/disks.js';
-import { describeParity, describeParityInMemory } from '../../service/reports/status/parity.js';
+import { describeParity, describeParityInMemory, parityDiskShortages } from '../../service/reports/status/parity.js';
 import { LOST_FILES_HINT, lostFiles, summary } from '../../service/reports/status/sentences.js';
 import {
   describeSuspect,
@@ -67,6 +69,7 @@ export async function checkCluster(
     ...checkSettings(report),
     ...checkStop(report),
     ...checkParity(report),
+    ...checkParityDisks(report),
     ...clocks,
     ...certificates,
   ];
@@ -168,6 +171,16 @@ function checkParity(report: ClusterReport): Finding[] {
   if (inMemory === undefined) return onDisk === '' ? [] : [ok('parity', onDisk)];
   const remedy = missingJournal(report) === undefined ? ': dcache cluster persist everysec' : '';
   return [ok('parity', `${inMemory}${remedy}`)];
+}
+
+function checkParityDisks(report: ClusterReport): Finding[] {
+  return parityDiskShortages(report).map(({ text, fullBytes }) =>
+    warning(
+      'parity',
+      text,
+      `give its data directory ${formatBytes(diskBytesFor('everysec', fullBytes))} of disk space`,
+    ),
+  );
 }
 
 async function checkCertificates({ nodes }: ClusterReport, probe: ClusterProbe): Promise<Finding[]> {

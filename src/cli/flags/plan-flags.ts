@@ -17,8 +17,10 @@ import { codeForZones, MIN_ZONES } from '../../transfer/estimate/zones.js';
 import { codeFlags, compressionFlags, nodeOptions, shapeFlags } from './node-flags.js';
 import { parsePercentage, parsePrice, parseRate, parseSize } from './typed-numbers.js';
 
-/** The lower bound catches a size without its unit. */
-const DATA_BYTES = { min: 1024 ** 2, max: 1024 ** 5 } as const;
+const MIB = 1024 ** 2;
+/** The lower bounds catch a size without its unit. */
+const DATA_BYTES = { min: MIB, max: 1024 ** 5 } as const;
+const DISK_THROUGHPUT = { min: MIB, max: 1024 ** 4 } as const;
 const MAX_HEADROOM_PERCENT = 90;
 /** Some reads must reach the servers, or a workload without writes would have no break-even rate. */
 const MAX_HIT_PERCENT = 99.9;
@@ -43,7 +45,7 @@ export const planFlags = {
     helpValue: 'POLICY',
   }),
   persist: Flags.string({
-    description: `persistence, which decides the disk space and the CPU time of writes [default: ${SETTINGS.persist.default}]`,
+    description: `persistence, which decides the disks, the memory for parity and the CPU time of writes [default: ${SETTINGS.persist.default}]`,
     helpValue: 'off|stop|everysec|always',
   }),
   'data-size': Flags.string({
@@ -76,6 +78,11 @@ export const planFlags = {
   'memory-price': priceFlag('GiB and month', DEFAULT_PRICES.memoryPrice),
   'core-price': priceFlag('core and month', DEFAULT_PRICES.corePrice),
   'disk-price': priceFlag('GiB of disk and month', DEFAULT_PRICES.diskPrice),
+  'disk-throughput': Flags.string({
+    description: `bytes per second of a disk at that price [default: ${DEFAULT_PRICES.diskThroughput / MIB}mb]`,
+    helpValue: 'SIZE',
+  }),
+  'throughput-price': priceFlag('further MiB/s of disk and month', DEFAULT_PRICES.throughputPrice),
   'traffic-price': priceFlag('GB between zones', DEFAULT_PRICES.trafficPrice),
   'valkey-headroom': Flags.string({
     description: 'share of a Valkey machine that stays free for fragmentation, forks and buffers',
@@ -158,12 +165,16 @@ function evictionOf({ eviction }: PlanFlags): Shape['eviction'] {
 }
 
 function pricesOf(flags: PlanFlags): Prices {
-  const priceOf = (flag: `${'memory' | 'core' | 'disk' | 'traffic'}-price`, byDefault: number): number =>
+  const priceOf = (flag: `${'memory' | 'core' | 'disk' | 'throughput' | 'traffic'}-price`, byDefault: number): number =>
     parsePrice(flag, flags[flag] ?? String(byDefault));
+  // A throughput is a size, and may be written as the output shows it.
+  const throughput = flags['disk-throughput']?.replace(/\/s$/i, '') ?? String(DEFAULT_PRICES.diskThroughput);
   const prices = {
     memoryPrice: priceOf('memory-price', DEFAULT_PRICES.memoryPrice),
     corePrice: priceOf('core-price', DEFAULT_PRICES.corePrice),
     diskPrice: priceOf('disk-price', DEFAULT_PRICES.diskPrice),
+    diskThroughput: parseSize('disk-throughput', throughput, '250mb', DISK_THROUGHPUT.min, DISK_THROUGHPUT.max),
+    throughputPrice: priceOf('throughput-price', DEFAULT_PRICES.throughputPrice),
     trafficPrice: priceOf('traffic-price', DEFAULT_PRICES.trafficPrice),
   };
   if (prices.memoryPrice + prices.corePrice === 0) throw invalid('--memory-price or --core-price must be above 0');

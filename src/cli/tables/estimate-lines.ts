@@ -12,8 +12,9 @@ const HEAD = ['Cluster', 'Failures', 'Machines', 'In use', 'Per machine', 'To bu
 const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Disks', 'Server traffic', 'Read traffic', 'Total'];
 
 export function estimateLines(estimate: Estimate, leftOut: OmissionReport): readonly string[] {
-  const { shapes, valkey, plan, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
+  const { shapes, singleValkey, plan, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
   const { rival } = plan;
+  const valkey = singleValkey === null ? [] : [singleValkey, ...estimate.valkey];
   const rivals =
     rival === null || valkey.some(({ replicas }) => replicas === rival.replicas) ? valkey : [...valkey, rival];
   const omissions = leftOut.lines();
@@ -87,7 +88,8 @@ function valkeyRowOf(valkey: ValkeyPlan): readonly string[] {
   return [valkeyNameOf(valkey), String(replicas), String(machines), ...sizes, String(machines * cores)];
 }
 
-const valkeyNameOf = ({ replicas }: ValkeyPlan): string => `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
+const valkeyNameOf = ({ replicas }: ValkeyPlan): string =>
+  `Valkey, ${replicas === 0 ? 'no replica' : counted(replicas, 'replica', 'replicas')}`;
 
 function billRowOf(name: string, { memory, cpu, disk, traffic }: Bill, reads: ReadBill): readonly string[] {
   return [name, ...[memory, cpu, disk, traffic, reads.traffic, reads.total].map(dollars)];
@@ -102,12 +104,17 @@ function valkeyBillRowsOf(valkey: ValkeyPlan): readonly (readonly string[])[] {
 }
 
 function assumptionLines({ prices, persist, valkeyHeadroomPercent, plan }: Estimate): readonly string[] {
-  const { memoryPrice, corePrice, diskPrice, trafficPrice } = prices;
+  const { memoryPrice, corePrice, diskPrice, diskThroughput, throughputPrice, trafficPrice } = prices;
   const valkeyDisk = persist === 'off' ? 'no disk' : 'a disk for two snapshots, but no append-only file';
   const nearHitRatio = plan.workload?.nearHitRatio ?? 0;
   return [
     `Assumed prices: $${memoryPrice} per GiB and month (--memory-price), $${corePrice} per core and month (--core-price),`,
     `$${diskPrice} per GiB of disk and month (--disk-price), and $${trafficPrice} per GB between zones (--traffic-price).`,
+    ...((plan.load?.diskTrafficBytes ?? 0) > 0
+      ? [
+          `A disk has ${formatBytes(diskThroughput)}/s (--disk-throughput), and more costs $${throughputPrice} per MiB/s and month (--throughput-price).`,
+        ]
+      : []),
     `A Valkey machine has ${valkeyHeadroomPercent}% free (--valkey-headroom), and ${valkeyDisk}.`,
     ...((plan.machinesByZone?.length ?? 1) === 1
       ? ['All machines are assumed to be in one zone, where traffic is free; otherwise give --zones.']

@@ -45,6 +45,9 @@ function loadLines({ workload, load, machinesByZone, settings }: Purchase): read
     row('Requests', rates.length === 0 ? 'none' : requests),
     row('Busy cores', `${amount(load.busyCores)} in all (Valkey: ${amount(load.valkeyBusyCores)})`),
     row('Network', `${formatBytes(load.networkBytes)}/s between machines`),
+    ...(load.diskTrafficBytes === 0
+      ? []
+      : [row('Disk', `${formatBytes(load.diskTrafficBytes)}/s on each machine, for the journal and the parity`)]),
     ...(machinesByZone === null ? [] : [row('Between zones', zones)]),
   ];
 }

@@ -31,6 +31,7 @@ import { type MachineLimits, NO_LIMITS } from '../../platform/system/machine-lim
 import { tryDictionaryInWorker } from '../../platform/threads/dictionary-trainer/dictionary-trainer.js';
 import { type Derivation, DerivedMemoryRules } from '../memory/memory-limit.js';
 import { countLocalNodes, memoryPoolOf, type SharedBytes } from '../memory/memory-pool.js';
+import { keepsParityOnDisk } from '../../core/cluster/parity-memory.js';
 import { heapBoundOf } from '../memory/usable-memory.js';
 import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from '../workers/worker-options.js';
 import { isUsedDataDir, resolveDataDir } from './data-dir.js';
@@ -301,7 +302,8 @@ function resolveMemoryRules(
     if (isRaft)
       return new DerivedMemoryRules({ ...sharing, policy, minBytes: MIN_MAX_MEMORY_BYTES, maxBytes: MAX_STORE_BYTES });
     const code = resolveCode(options, founders, false);
-    const maxBytes = heapBoundOf(machine?.heapLimitBytes ?? Infinity, code);
+    const isParityOnDisk = keepsParityOnDisk(options.persist ?? SETTINGS.persist.default);
+    const maxBytes = heapBoundOf(machine?.heapLimitBytes ?? Infinity, code, isParityOnDisk);
     return new DerivedMemoryRules({ ...sharing, policy, minBytes: minMemoryBytes(code), maxBytes });
   }
   const isOff = text === 'off';

@@ -2,7 +2,8 @@
  * Finds the highest memory limit that a node in ecc mode can use (docs/operations/sizing.md). Pure.
  *
  * There are two bounds. Each shard position holds one address space. And each segment of a partition has objects on the
- * JavaScript heap of every member, also of the parity holders, which lack its bytes.
+ * JavaScript heap of every member, also of the parity holders, which lack its bytes. Both bound the data with its
+ * parity, so a node that keeps its parity on disk reaches them under a lower memory limit.
  */
 import { formatBytes } from '../../base/amounts.js';
 import type { NodeId } from '../../base/ids.js';
@@ -23,25 +24,27 @@ export interface NodeCapacity {
   /** The number of workers on its machine, each of which has that limit. */
   readonly workers: number;
   readonly heapLimitBytes: number;
+  readonly isParityOnDisk: boolean;
 }
 
 /** Returns a warning that names the remedy if the node cannot use all of its memory limit. */
 export function unusableMemoryWarning(node: NodeCapacity, map: ClusterMap): string | undefined {
-  const { nodeId, maxBytes, workers, heapLimitBytes } = node;
+  const { nodeId, maxBytes, workers, heapLimitBytes, isParityOnDisk } = node;
   const { k, m, groups } = map;
   if (maxBytes === Infinity || maxBytes <= MAX_STORE_BYTES || groups.length === 0) return undefined;
-  const positions = expectedPositions(map, nodeId);
+  const inMemory = (count: number): number => Math.ceil(isParityOnDisk ? (count * k) / (k + m) : count);
+  const positions = inMemory(expectedPositions(map, nodeId));
   const addressableBytes = positions * MAX_STORE_BYTES;
-  const heapBoundBytes = heapBoundOf(heapLimitBytes, map);
+  const heapBoundBytes = heapBoundOf(heapLimitBytes, map, isParityOnDisk);
   if (maxBytes <= Math.min(addressableBytes, heapBoundBytes)) return undefined;
   // Only a reshape adds partitions, and so address space.
-  const perNewWorkerBytes = Math.min(GROUPS_PER_NODE * (k + m) * MAX_STORE_BYTES, heapBoundBytes);
+  const perNewWorkerBytes = Math.min(inMemory(GROUPS_PER_NODE * (k + m)) * MAX_STORE_BYTES, heapBoundBytes);
   const neededWorkers = Math.ceil((maxBytes * workers) / perNewWorkerBytes);
   const remedy = `${neededWorkers > workers ? `--workers ${neededWorkers} and then ` : ''}\`dcache cluster reshape\``;
   const limit = `its memory limit of ${formatBytes(maxBytes)}`;
   if (addressableBytes <= heapBoundBytes) {
     return (
-      `this node can use only ${formatBytes(addressableBytes)} of ${limit}, because its ${positions} shard positions ` +
+      `this node can use only ${formatBytes(addressableBytes)} of ${limit}, because its ${positions} ${isParityOnDisk ? 'data' : 'shard'} positions ` +
       `address ${formatBytes(MAX_STORE_BYTES)} each: ${remedy} would use all of it`
     );
   }
@@ -59,10 +62,14 @@ function expectedPositions(map: ClusterMap, nodeId: NodeId): number {
   return Math.max(data + parity, Math.ceil(holders.length / new Set([...holders, nodeId]).size));
 }
 
-/** Returns the most data for whose metadata a JavaScript heap of this size has room. */
-export function heapBoundOf(heapLimitBytes: number, { k, m }: Pick<ClusterMap, 'k' | 'm'>): number {
+/** Returns the highest memory limit for whose metadata a JavaScript heap of this size has room. */
+export function heapBoundOf(
+  heapLimitBytes: number,
+  { k, m }: Pick<ClusterMap, 'k' | 'm'>,
+  isParityOnDisk: boolean,
+): number {
   // A parity holder has the shard and the metadata of the k segments in it.
   const segmentsPerShard = (k + m * (k + 1)) / (k + m);
   const shards = (heapLimitBytes * SEGMENT_HEAP_SHARE) / (HEAP_BYTES_PER_SEGMENT * segmentsPerShard);
-  return Math.floor(shards) * STANDARD_LAYOUT.largestBytes;
+  return Math.floor(isParityOnDisk ? (shards * k) / (k + m) : shards) * STANDARD_LAYOUT.largestBytes;
 }

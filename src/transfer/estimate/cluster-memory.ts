@@ -3,12 +3,14 @@
  *
  * In ecc mode the data is placed as the cluster map would place it. A partition's records are on its primary, and its
  * index, segment metadata and open segment also on the m parity holders. Each of those has as much parity as the
- * group's largest partition has data, so a large key or hash tag costs more than the same bytes spread evenly.
+ * group's largest partition has data, so a large key or hash tag costs more than the same bytes spread evenly. A node
+ * with a journal has only a cache of that parity in memory.
  */
 import { formatBytes } from '../../base/amounts.js';
 import { partitionNumber } from '../../base/slots.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
+import { maxParityMemoryBytes } from '../../core/cluster/parity-memory.js';
 import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { usableBytesWith } from '../../core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
@@ -45,12 +47,16 @@ export interface Shape {
   readonly workers?: number | undefined;
   readonly zones?: number | undefined;
   readonly eviction?: EvictionPolicy | undefined;
+  /** The parity that the disk of each node takes. The default is 0, as it is without a journal. */
+  readonly parityRoomBytes?: number | undefined;
 }
 
 export interface ClusterMemory {
   readonly toleratedFailures: number;
-  /** What counts towards the memory limits of all nodes: records, parity, indexes and metadata. */
+  /** What counts towards the memory limits of all nodes: records, indexes, metadata and the parity in memory. */
   readonly dataBytes: number;
+  /** The parity of all nodes that is on disk instead. */
+  readonly parityDiskBytes: number;
   /** The resident memory of all nodes, and that of the fullest. */
   readonly totalBytes: number;
   readonly nodeBytes: number;
@@ -64,7 +70,7 @@ export interface ClusterMemory {
 
 export type Placed = Pick<DataSize, 'bytes' | 'records' | 'bySlot' | 'uncompressedBytes'>;
 
-interface Placement extends Pick<ClusterMemory, 'maxMemoryBytes' | 'problem'> {
+interface Placement extends Pick<ClusterMemory, 'maxMemoryBytes' | 'parityDiskBytes' | 'problem'> {
   readonly bytesByNode: readonly number[];
 }
 
@@ -72,7 +78,7 @@ export function memoryOn(shape: Shape, data: Placed): ClusterMemory {
   const { nodes, code, workers = 1 } = shape;
   const place = (bytes: number): Placement =>
     code === undefined ? inRaft(nodes, { ...data, bytes }) : inEcc(shape, code, { ...data, bytes });
-  const { bytesByNode } = place(data.bytes);
+  const { bytesByNode, parityDiskBytes } = place(data.bytes);
   const { maxMemoryBytes, problem } = place(Math.min(data.uncompressedBytes, data.bytes + UNTRAINED_BYTES));
   const limitBytes = workers * Math.ceil(maxMemoryBytes / MIB) * MIB;
   const skew = code === undefined ? 1 : zoneSkew(nodes, code, shape.zones ?? 1);
@@ -81,6 +87,7 @@ export function memoryOn(shape: Shape, data: Placed): ClusterMemory {
     toleratedFailures: Math.max(0, plannedTolerance(nodes, code).nodes),
     problem,
     dataBytes,
+    parityDiskBytes: Math.ceil(parityDiskBytes),
     totalBytes: dataBytes + nodes * workers * PROCESS_BYTES,
     nodeBytes: Math.ceil(skew * Math.max(...bytesByNode)) + PROCESS_BYTES,
     maxMemoryBytes: limitBytes,
@@ -104,6 +111,7 @@ function inRaft(nodes: number, data: Placed): Placement {
   const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / PLANNED_FILL.raft);
   return {
     bytesByNode: Array.from({ length: nodes }, () => bytes),
+    parityDiskBytes: 0,
     maxMemoryBytes,
     problem:
       maxMemoryBytes > MAX_STORE_BYTES
@@ -112,14 +120,28 @@ function inRaft(nodes: number, data: Placed): Placement {
   };
 }
 
+/** What a node holds if all its parity is in memory. */
+export interface Holding {
+  readonly bytes: number;
+  /** The part of that which is parity shards, and the number of positions that they belong to. */
+  readonly parityBytes: number;
+  readonly parityPositions: number;
+}
+
+export const NO_HOLDING: Holding = { bytes: 0, parityBytes: 0, parityPositions: 0 };
+
+export function memoryBytesOf({ bytes, parityBytes, parityPositions }: Holding, parityRoomBytes: number): number {
+  return bytes - Math.min(parityRoomBytes, Math.max(0, parityBytes - maxParityMemoryBytes(parityPositions)));
+}
+
 /** @param groups The holders of each group's positions, in the order of the groups' slots. */
-export function bytesByHolder(
+export function holdingsOf(
   groups: readonly (readonly string[])[],
   k: number,
   data: Placed,
   openShare = OPEN_SHARE,
-): ReadonlyMap<string, number> {
-  const bytesByNode = new Map<string, number>();
+): ReadonlyMap<string, Holding> {
+  const holdings = new Map<string, Holding>();
   const partitions = partitionsOf(data, groups.length * k);
   for (const [group, holders] of groups.entries()) {
     const own = partitions.slice(group * k, (group + 1) * k);
@@ -127,21 +149,31 @@ export function bytesByHolder(
     const parityHolderBytes = own.reduce((sum, partition) => sum + memberBytes(partition, openShare), parityBytes);
     for (const [position, node] of holders.entries()) {
       const partition = own[position];
-      const bytes = partition ? fullCopyBytes(partition, openShare) : parityHolderBytes;
-      bytesByNode.set(node, (bytesByNode.get(node) ?? 0) + bytes);
+      const held = holdings.get(node) ?? NO_HOLDING;
+      holdings.set(
+        node,
+        partition
+          ? { ...held, bytes: held.bytes + fullCopyBytes(partition, openShare) }
+          : {
+              bytes: held.bytes + parityHolderBytes,
+              parityBytes: held.parityBytes + parityBytes,
+              parityPositions: held.parityPositions + 1,
+            },
+      );
     }
   }
-  return bytesByNode;
+  return holdings;
 }
 
 function inEcc(shape: Shape, { k, m }: Code, data: Placed): Placement {
-  const { nodes: machines, workers = 1, zones = 1, eviction = 'noeviction' } = shape;
+  const { nodes: machines, workers = 1, zones = 1, eviction = 'noeviction', parityRoomBytes = 0 } = shape;
   const nodes = machines * workers;
   const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
   const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
-  const bytesByNode = bytesByHolder(groups, k, data);
+  const holdings = [...holdingsOf(groups, k, data).values()];
+  const bytesByNode = holdings.map((holding) => memoryBytesOf(holding, parityRoomBytes));
   const fill = eviction === 'lru' ? PLANNED_FILL.lru : PLANNED_FILL.refusing;
-  const fullestBytes = zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values());
+  const fullestBytes = zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode);
   const neededBytes = Math.min(fullestBytes / fill, fullestBytes / LARGE_NODE_FILL.share + LARGE_NODE_FILL.spareBytes);
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
   const usableBytes = usableBytesWith(STANDARD_LAYOUT, eviction);
@@ -151,7 +183,8 @@ function inEcc(shape: Shape, { k, m }: Code, data: Placed): Placement {
   while (shortfallAt(limitBytes) > 0) limitBytes = Math.ceil((limitBytes + shortfallAt(limitBytes)) / MIB) * MIB;
   const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
   return {
-    bytesByNode: [...bytesByNode.values()],
+    bytesByNode,
+    parityDiskBytes: holdings.reduce((sum, held) => sum + held.bytes - memoryBytesOf(held, parityRoomBytes), 0),
     maxMemoryBytes: limitBytes,
     problem:
       largestBytes > MAX_PARTITION_BYTES

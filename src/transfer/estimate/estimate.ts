@@ -13,6 +13,7 @@ import { measure } from './measure.js';
 import { type Bill, DEFAULT_PRICES, priceNotes, type Prices, VALKEY_HEADROOM_PERCENT } from './pricing.js';
 import {
   type Cluster,
+  diskNotes,
   planCluster,
   planValkey,
   type Purchase,
@@ -105,6 +106,8 @@ export interface Estimate {
   readonly shapes: readonly ShapeEstimate[];
   /** With one and with two replicas. It is empty without `sourceBytes`. */
   readonly valkey: readonly ValkeyPlan[];
+  /** One Valkey without a replica, which tolerates no failure. It is null without `sourceBytes`. */
+  readonly singleValkey: ValkeyPlan | null;
   readonly valkeyHeadroomPercent: number;
   /** Where Valkey's clients are assumed to read, for the choice and the break-even rate of the plan. */
   readonly valkeyReads: ReadSource;
@@ -162,6 +165,7 @@ export function estimate(
       return [type, { keys, storedBytes: bytes === undefined ? null : Math.round(bytes) }];
     })
     .sort(([, a], [, b]) => (b.storedBytes ?? 0) - (a.storedBytes ?? 0));
+  const cluster = planCluster(withPolicy(planned), comparison);
   return {
     keys: [...counts.values()].reduce((sum, count) => sum + count, 0),
     sampledKeys: sample.isMadeUp === true ? 0 : sample.keys.length,
@@ -174,12 +178,13 @@ export function estimate(
     shapes: shapes.map((shape) => compare(planCluster(withPolicy(shape), comparison), valkey)),
     valkey:
       valkey === undefined ? [] : [1, 2].map((replicas) => planValkey(replicas, valkey, planned.zones, comparison)),
+    singleValkey: valkey === undefined ? null : planValkey(0, valkey, planned.zones, comparison),
     valkeyHeadroomPercent,
     valkeyReads,
     persist,
     prices,
     plan: {
-      ...purchaseOf(planCluster(withPolicy(planned), comparison), comparison.workload, settings),
+      ...purchaseOf(cluster, comparison.workload, settings),
       ...recommend(withPolicy(planned), comparison),
     },
     expiredKeys: expired.before,
@@ -188,6 +193,7 @@ export function estimate(
       ...sample.notes,
       ...policyNotes(sample, planned.eviction),
       ...priceNotes(prices),
+      ...diskNotes(cluster, comparison),
       ...nearCacheNotes(requests),
     ],
   };

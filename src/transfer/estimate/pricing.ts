@@ -14,12 +14,26 @@ export interface Prices {
   readonly corePrice: number;
   /** Dollars per GiB and month. */
   readonly diskPrice: number;
+  /** The bytes per second that a disk reads and writes at that price. */
+  readonly diskThroughput: number;
+  /** Dollars per month for each MiB per second beyond that. */
+  readonly throughputPrice: number;
   /** Dollars per GB between zones. */
   readonly trafficPrice: number;
 }
 
+const MIB = 1024 ** 2;
+const GIB = 1024 ** 3;
+
 /** These are assumptions, and no provider's prices. */
-export const DEFAULT_PRICES: Prices = { memoryPrice: 2.3, corePrice: 20, diskPrice: 0.08, trafficPrice: 0.02 };
+export const DEFAULT_PRICES: Prices = {
+  memoryPrice: 2.3,
+  corePrice: 20,
+  diskPrice: 0.08,
+  diskThroughput: 125 * MIB,
+  throughputPrice: 0.04,
+  trafficPrice: 0.02,
+};
 /** Background jobs, such as a resync, take up to half of a worker's time. Valkey gets the same allowance. */
 export const MAX_UTILIZATION = 0.5;
 /** The percentage of a Valkey machine that is assumed to stay free for fragmentation, forks and buffers. */
@@ -27,7 +41,6 @@ export const VALKEY_HEADROOM_PERCENT = 25;
 /** A Valkey machine is assumed to have the disk space for two snapshots: the last one, and one that is being written. */
 export const VALKEY_DISK_FACTOR = 2;
 
-const GIB = 1024 ** 3;
 const SECONDS_PER_MONTH = (365.25 / 12) * 86_400;
 /** The store leaves values as they are if they are smaller, or do not shrink to this share. */
 const COMPRESSED = { minBytes: 64, maxShare: 0.9 } as const;
@@ -38,7 +51,7 @@ const HOURLY_PRICE_FACTOR = 50;
 /** Warns of prices that are probably per hour. They would make the traffic outweigh all memory and cores. */
 export function priceNotes(prices: Prices): readonly string[] {
   const hours = Math.floor(SECONDS_PER_MONTH / 3_600);
-  return (['memory', 'core', 'disk'] as const).flatMap((resource) => {
+  return (['memory', 'core', 'disk', 'throughput'] as const).flatMap((resource) => {
     const [price, usual] = [prices[`${resource}Price`], DEFAULT_PRICES[`${resource}Price`]];
     if (price === 0 || price >= usual / HOURLY_PRICE_FACTOR) return [];
     const monthly = Number((hours * price).toPrecision(3));
@@ -50,6 +63,8 @@ export interface Resources {
   readonly memoryBytes: number;
   readonly cores: number;
   readonly diskBytes: number;
+  /** The bytes per second that all disks need beyond `Prices.diskThroughput`. */
+  readonly extraDiskThroughput?: number;
   /** Bytes per second. */
   readonly zoneBytes: number;
 }
@@ -63,10 +78,11 @@ export interface Bill {
   readonly total: number;
 }
 
-export function billOf({ memoryBytes, cores, diskBytes, zoneBytes }: Resources, prices: Prices): Bill {
+export function billOf(resources: Resources, prices: Prices): Bill {
+  const { memoryBytes, cores, diskBytes, extraDiskThroughput = 0, zoneBytes } = resources;
   const memory = (memoryBytes / GIB) * prices.memoryPrice;
   const cpu = cores * prices.corePrice;
-  const disk = (diskBytes / GIB) * prices.diskPrice;
+  const disk = (diskBytes / GIB) * prices.diskPrice + (extraDiskThroughput / MIB) * prices.throughputPrice;
   const traffic = ((zoneBytes * SECONDS_PER_MONTH) / 1e9) * prices.trafficPrice;
   return { memory, cpu, disk, traffic, total: memory + cpu + disk + traffic };
 }

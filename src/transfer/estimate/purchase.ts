@@ -1,7 +1,9 @@
 /** Plans the machines of a dcache cluster and of a Valkey for the same demand, and prices both. Pure. */
 import { diskBytesFor } from '../../actors/ecc/disk/disk-budget.js';
+import { amount, formatBytes } from '../../base/amounts.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Persist } from '../../core/cluster/membership/members.js';
+import { keepsParityOnDisk } from '../../core/cluster/parity-memory.js';
 import { heapBoundOf } from '../../node/memory/usable-memory.js';
 import { type ClusterMemory, memoryOn, type Placed, type Shape } from './cluster-memory.js';
 import type { HotSlot } from './hot-slots.js';
@@ -15,6 +17,7 @@ import {
   primaryCores,
   scaledRates,
   type Workload,
+  writtenKeys,
 } from './request-costs.js';
 import { spread, survivesZone } from './zones.js';
 
@@ -37,7 +40,7 @@ export interface Demand {
   /** The slot with the most keys. Requests are assumed to be spread as the keys are. */
   readonly busiestSlot?: HotSlot | undefined;
   readonly workload: Workload | undefined;
-  /** It decides the disk space in ecc mode. With `off`, Valkey has no disks either. */
+  /** It decides the disk space in ecc mode, and where the parity is. With `off`, Valkey has no disks either. */
   readonly persist: Persist;
   readonly prices: Prices;
 }
@@ -65,8 +68,15 @@ function isOverloaded({ nodes, code }: Shape, workers: number, { workload, busie
   return busyCores({ ...workload, rates }, code, nodes * workers) > MAX_UTILIZATION * nodes * workers;
 }
 
-function exceedsHeap({ code }: Shape, workers: number, { maxMemoryBytes }: ClusterMemory): boolean {
-  return code !== undefined && maxMemoryBytes > workers * heapBoundOf(HEAP_LIMIT_BYTES, code);
+function exceedsHeap(
+  { code }: Shape,
+  workers: number,
+  { maxMemoryBytes }: ClusterMemory,
+  { persist }: Demand,
+): boolean {
+  return (
+    code !== undefined && maxMemoryBytes > workers * heapBoundOf(HEAP_LIMIT_BYTES, code, keepsParityOnDisk(persist))
+  );
 }
 
 const wholeGib = (bytes: number): number => Math.ceil(bytes / GIB) * GIB;
@@ -74,24 +84,30 @@ const wholeGib = (bytes: number): number => Math.ceil(bytes / GIB) * GIB;
 /** Returns the disk space of a machine, with which none of its workers has to lower its memory limit. */
 function diskBytesOf({ code, workers }: Cluster['shape'], { maxMemoryBytes }: ClusterMemory, persist: Persist): number {
   const limitBytes = maxMemoryBytes / workers;
-  const valueBytes = code === undefined ? RAFT_DISK_FACTOR * limitBytes : diskBytesFor(persist, limitBytes);
+  if (code === undefined) return wholeGib(workers * (RAFT_DISK_FACTOR * limitBytes + LOG_BYTES));
+  const parityBytes = keepsParityOnDisk(persist) ? (limitBytes * code.m) / code.k : 0;
+  const valueBytes = diskBytesFor(persist, limitBytes + parityBytes);
   return wholeGib(workers * (valueBytes + LOG_BYTES));
 }
 
 /** Returns a function that gives the memory of a shape for a number of workers, and computes each only once. */
-export function memoryByWorkers(shape: Shape, data: Placed): (workers: number) => ClusterMemory {
+export function memoryByWorkers(
+  shape: Shape,
+  { data, persist }: Pick<Demand, 'data' | 'persist'>,
+): (workers: number) => ClusterMemory {
   const known: ClusterMemory[] = [];
-  return (workers) => (known[workers] ??= memoryOn({ ...shape, workers }, data));
+  const parityRoomBytes = keepsParityOnDisk(persist) ? Infinity : 0;
+  return (workers) => (known[workers] ??= memoryOn({ ...shape, workers, parityRoomBytes }, data));
 }
 
 /** Plans the given number of workers, or else the fewest that serve the load and hold the data, or the most. */
-export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWorkers(given, demand.data)): Cluster {
+export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWorkers(given, demand)): Cluster {
   const { nodes: machines, code, zones = 1 } = given;
   const maxWorkers = code === undefined ? 1 : (given.workers ?? maxWorkersOn(machines));
   let workers = Math.min(given.workers ?? 1, maxWorkers);
   while (
     workers < maxWorkers &&
-    (isOverloaded(given, workers, demand) || exceedsHeap(given, workers, memoryFor(workers)))
+    (isOverloaded(given, workers, demand) || exceedsHeap(given, workers, memoryFor(workers), demand))
   )
     workers++;
   const [shape, memory, cores] = [{ ...given, workers }, memoryFor(workers), workers + SPARE_CORES];
@@ -101,6 +117,7 @@ export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWo
     memoryBytes: machines * memory.machineBytes,
     cores: machines * cores,
     diskBytes: machines * diskBytes,
+    extraDiskThroughput: machines * Math.max(0, (load?.diskTrafficBytes ?? 0) - demand.prices.diskThroughput),
   };
   const bill = billOf({ ...resources, zoneBytes: load?.zoneBytes ?? 0 }, demand.prices);
   const reads = readBillOf(bill, { copies: 1, zones }, demand);
@@ -117,7 +134,7 @@ function problemOf(shape: Cluster['shape'], memory: ClusterMemory, demand: Deman
   }
   const remedy = workers < maxWorkersOn(nodes) ? 'raise --workers' : `a cluster has at most ${LIMITS.maxNodes} workers`;
   if (isOverloaded(shape, workers, demand)) return `the workers would be more than half busy; ${remedy}`;
-  if (exceedsHeap(shape, workers, memory)) return `a worker would outgrow its JavaScript heap; ${remedy}`;
+  if (exceedsHeap(shape, workers, memory, demand)) return `a worker would outgrow its JavaScript heap; ${remedy}`;
   return undefined;
 }
 
@@ -161,6 +178,16 @@ export function planValkey(
   const readsFrom = { primary: readsAt(1), replica: readsAt(machines) };
   const totalBytes = machines * usedBytes;
   return { replicas, machines, totalBytes, machineBytes, purchaseBytes, cores, diskBytes, bill, readsFrom };
+}
+
+/** Warns if the writes need more throughput than a disk has without paying for more. */
+export function diskNotes({ load }: Cluster, { workload, prices }: Demand): readonly string[] {
+  if (load === undefined || workload === undefined || load.diskTrafficBytes <= prices.diskThroughput) return [];
+  const keys = amount(Math.floor((writtenKeys(workload.rates) * prices.diskThroughput) / load.diskTrafficBytes));
+  return [
+    `the writes need ${formatBytes(load.diskTrafficBytes)}/s of each disk, which has ${formatBytes(prices.diskThroughput)}/s ` +
+      `(--disk-throughput). The bill includes the difference; without it, writers slow down to ${keys} keys a second`,
+  ];
 }
 
 export interface Purchase {

@@ -152,12 +152,12 @@ function causeOf(cluster: Cluster, rival: ValkeyPlan, remedies: Remedies, compar
       : 'Valkey stores this data more compactly';
   return shape.code === undefined
     ? 'every node holds a full copy'
-    : 'parity and indexes outweigh the saving, as they do for tiny keys';
+    : `${memory.parityDiskBytes > 0 ? '' : 'parity and '}indexes outweigh the saving, as they do for tiny keys`;
 }
 
-function costlySlotOf({ shape, memory }: Cluster, { data, largestSlot }: Comparison): CostlySlot | undefined {
+function costlySlotOf({ shape, memory }: Cluster, { data, persist, largestSlot }: Comparison): CostlySlot | undefined {
   if (largestSlot === undefined) return undefined;
-  const { machineBytes } = memoryByWorkers(shape, { ...data, bySlot: new Map() })(shape.workers);
+  const { machineBytes } = memoryByWorkers(shape, { data: { ...data, bySlot: new Map() }, persist })(shape.workers);
   if (memory.machineBytes < MIN_SKEW_FACTOR * machineBytes) return undefined;
   return { ...largestSlot, evenPurchaseBytes: shape.nodes * machineBytes };
 }
@@ -167,11 +167,11 @@ function costlySlotOf({ shape, memory }: Cluster, { data, largestSlot }: Compari
  * that point, because each side buys whole cores at different rates.
  */
 function breakEvenOf(shape: Shape, comparison: Comparison): BreakEven | undefined {
-  const { data, requests, workload } = comparison;
+  const { requests, workload } = comparison;
   if (shape.code === undefined) return undefined;
   const givenRate = workload === undefined ? 0 : totalRateOf(workload.rates);
   const mix = workload !== undefined && givenRate > 0 ? scaledRates(workload.rates, 1 / givenRate) : USUAL_MIX;
-  const memoryFor = memoryByWorkers(shape, data);
+  const memoryFor = memoryByWorkers(shape, comparison);
   const isCheaperAt = (rate: number): boolean => {
     const loaded = { ...comparison, workload: { ...requests, rates: scaledRates(mix, rate) } };
     const cluster = planCluster(shape, loaded, memoryFor);

@@ -4,14 +4,16 @@
  * `npm run bench -- forecast` compares the result with real clusters.
  */
 import type { Code } from '../../core/cluster/code-layout.js';
-import { type EntrySize, requestCostsOf } from './pricing.js';
+import { type EntrySize, requestCostsOf, storedSizeOf } from './pricing.js';
 import {
   BATCH_KEYS,
   BATCH_US,
+  DISK_TRAFFIC,
   HOP,
   IDLE_NODE,
   JOURNAL_COST,
   MEASURED_COPIES,
+  MEASURED_KEY_BYTES,
   type SystemName,
   UNIT_COSTS,
 } from './unit-costs.js';
@@ -42,7 +44,7 @@ export function scaledRates({ reads, writes, mgets, msets, scripts }: Rates, by:
   return { reads: reads * by, writes: writes * by, mgets: mgets * by, msets: msets * by, scripts: scripts * by };
 }
 
-const writtenKeys = ({ writes, msets }: Rates): number => writes + BATCH_KEYS * msets;
+export const writtenKeys = ({ writes, msets }: Rates): number => writes + BATCH_KEYS * msets;
 
 /** Returns the rates of the requests that reach a server. */
 function servedRates({ rates, nearHitRatio = 0 }: Workload): Rates {
@@ -99,6 +101,14 @@ function replicatedBytes(system: SystemName, workload: Workload, replicas: numbe
   return (writtenKeys(workload.rates) * setBytes * replicas) / (MEASURED_COPIES - 1);
 }
 
+/** Returns the bytes per second that all disks together read and write. */
+function diskTrafficBytes(workload: Workload, { m }: Code): number {
+  if (!workload.hasJournal) return 0;
+  const { journalPerMember, readPerParity, writtenPerParity } = DISK_TRAFFIC;
+  const storedBytes = writtenKeys(workload.rates) * (MEASURED_KEY_BYTES + storedSizeOf('dcache', workload));
+  return storedBytes * ((m + 1) * journalPerMember + m * (readPerParity + writtenPerParity));
+}
+
 /** Returns the share of the traffic between any two members that goes to another machine or zone. */
 function peerShare(members: number, domains: number): number {
   return members === 1 ? 0 : (crossingShare(members, domains) * members) / (members - 1);
@@ -127,6 +137,8 @@ export interface LoadForecast {
   readonly valkeyZoneBytes: number;
   /** What clients in all zones add to the traffic between zones, if they do not prefer a server in their own. */
   readonly clientZoneBytes: number;
+  /** What the disk of each machine reads and writes, for the journal and the parity. */
+  readonly diskTrafficBytes: number;
 }
 
 export function forecastLoad(
@@ -154,5 +166,6 @@ export function forecastLoad(
     zoneBytes: bytesBetween(zones, placedCrossingShare(code, machines, zones)),
     valkeyZoneBytes: valkey.zoneBytes,
     clientZoneBytes: Math.round(requestBytes * (1 - 1 / zones)),
+    diskTrafficBytes: Math.round(diskTrafficBytes(workload, code) / machines),
   };
 }

@@ -62,6 +62,13 @@ export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB
 /** The factors by which a journal raises the CPU time of a write, up to `smallBytes` and from `largeBytes` on. */
 export const JOURNAL_COST = { small: 1.2, smallBytes: KIB, large: 1.5, largeBytes: KIB * KIB } as const;
 
+/**
+ * The disk traffic for each stored byte that is overwritten, with a journal. Each of the m + 1 members of a partition
+ * writes its journal and images, and each of the m parity holders reads and writes shards. The figures are for small
+ * values, which cost the most.
+ */
+export const DISK_TRAFFIC = { journalPerMember: 3.5, readPerParity: 5.3, writtenPerParity: 5.3 } as const;
+
 /** An idle node among five. Among 24 it takes no more CPU time, but the leader's broadcasts list every further node. */
 export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800, nodes: 5, bytesPerFurtherNode: 240 } as const;
 

@@ -11,6 +11,7 @@ import { COMMANDS } from '../../redis/commands/command-table.js';
 import { LIBRARY_PREFIX } from '../../redis/program/library.js';
 import { unsupportedReason } from '../../redis/spec/unsupported-commands.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { leastParityRoomOf } from '../../service/reports/status/parity.js';
 import { memoryOn, type Shape } from '../estimate/cluster-memory.js';
 import { isSupportedType, type SizedKey } from '../estimate/key-scan.js';
 import { measure } from '../estimate/measure.js';
@@ -39,17 +40,20 @@ export interface Destination extends Shape {
 export const DEFAULT_DESTINATION: Destination = {
   nodes: 5,
   code: { k: 3, m: 2 },
+  parityRoomBytes: Infinity,
   limitBytes: Infinity,
   compresses: true,
 };
 
-export function destinationOf({ nodes, map }: ClusterReport): Destination {
+export function destinationOf(report: ClusterReport): Destination {
+  const { nodes, map } = report;
   // The flags of the nodes have the code only until the groups exist.
   const ecc = map !== undefined && map.groups.length > 0 ? map : nodes.find((node) => node.ecc !== undefined)?.ecc;
   return {
     // Nodes that have been removed must be replaced.
     nodes: Math.max(nodes.length, ecc === undefined ? 0 : ecc.k + ecc.m),
     code: ecc && { k: ecc.k, m: ecc.m },
+    parityRoomBytes: leastParityRoomOf(report),
     limitBytes: Math.min(...nodes.map(({ capBytes }) => capBytes || Infinity)),
     eviction: policyNamed(nodes.find(({ settings }) => settings)?.settings?.values['maxmemory-policy'] ?? ''),
     compresses: nodes.some(({ settings }) => settings?.values['compression'] === 'on'),

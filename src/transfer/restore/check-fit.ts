@@ -16,7 +16,8 @@ import { limitWithSlack, liveLimitOf } from '../../core/store/reclaim/memory-lim
 import { toleratedDeadShare } from '../../core/store/reclaim/reclaim.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
-import { bytesByHolder } from '../estimate/cluster-memory.js';
+import { parityRoomOf } from '../../service/reports/status/parity.js';
+import { holdingsOf, memoryBytesOf, NO_HOLDING } from '../estimate/cluster-memory.js';
 import { type DataSize, measure, measureAll } from '../estimate/measure.js';
 import type { Weighted } from '../estimate/priority-sample.js';
 import { BLOCK_BYTES, type DataSample, type SampledKey } from '../estimate/sample.js';
@@ -129,7 +130,7 @@ function demands(
       ? defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodeIds.length)
       : map.groups.map(({ positions }) => positions.map(({ holder }) => holder));
   // Open segments count in full, because their growth is reserved.
-  const needs = bytesByHolder(groups, k, data, 1);
+  const holdings = holdingsOf(groups, k, data, 1);
   return limited.map((node) => {
     const { nodeId, capBytes, reserveBytes } = node;
     const parity = groups.filter((holders) => holders.indexOf(nodeId) >= k).length;
@@ -139,7 +140,7 @@ function demands(
     const policy = policyNamed(node.settings?.values['maxmemory-policy'] ?? '');
     const slack = slackBytes(capBytes, shape, policy);
     const freeBytes = Math.max((1 - slackShareOf(node)) * slack, ENTRY_COST * (data.largestEntryBytes ?? 0));
-    const bytes = needs.get(nodeId) ?? 0;
+    const bytes = memoryBytesOf(holdings.get(nodeId) ?? NO_HOLDING, parityRoomOf(node));
     // Cleaning opens a second segment in each partition, and leaves some dead bytes.
     const cleaningBytes =
       partitionsHeld(shape) * unitBytes(capBytes, shape) + bytes * toleratedDeadShare('noeviction', 0);

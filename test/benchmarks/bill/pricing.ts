@@ -17,7 +17,7 @@ import type { SystemName } from '../../../src/transfer/estimate/unit-costs.js';
 import type { SizeCosts } from './unit-costs.js';
 import type { Workload } from './workload-table.js';
 
-export interface Assumptions extends Omit<Prices, 'diskPrice'> {
+export interface Assumptions extends Omit<Prices, 'diskPrice' | 'diskThroughput' | 'throughputPrice'> {
   /** The keys and values of each workload. */
   readonly dataGib: number;
   /** The share of a value that remains after dcache's compression. */
@@ -86,5 +86,5 @@ function priceOn(system: SystemName, workload: Workload, costs: readonly SizeCos
     zoneBytes: requestsPerSecond * writeShare * setBytes * CROSSING[system],
   };
   // The unit costs are those without a journal, so neither side has disks.
-  return billOf({ ...resources, diskBytes: 0 }, { ...assumed, diskPrice: 0 });
+  return billOf({ ...resources, diskBytes: 0 }, { ...assumed, diskPrice: 0, diskThroughput: 0, throughputPrice: 0 });
 }

@@ -20,17 +20,26 @@ function mapOf(k: number, m: number, perNode = GROUPS_PER_NODE): ClusterMap {
 }
 
 function warningAt(gib: number, map: ClusterMap, changed: Partial<NodeCapacity> = {}): string | undefined {
-  const node = { nodeId: 'n1' as NodeId, maxBytes: gib * GIB, workers: 1, heapLimitBytes: 4 * GIB, ...changed };
-  return unusableMemoryWarning(node, map);
+  const node = { nodeId: 'n1' as NodeId, maxBytes: gib * GIB, workers: 1, heapLimitBytes: 4 * GIB };
+  return unusableMemoryWarning({ ...node, isParityOnDisk: false, ...changed }, map);
 }
 
 test.each([
   [1, 0, 64],
   [2, 1, 192],
   [3, 2, 198],
-])('a node of a new RS(%i,%i) cluster can use %i GiB, as docs/operations/sizing.md lists it', (k, m, gib) => {
+])('a node of a new RS(%i,%i) cluster can use %i GiB with its parity in memory', (k, m, gib) => {
   expect(warningAt(gib, mapOf(k, m))).toBeUndefined();
   expect(warningAt(gib + 1, mapOf(k, m))).toContain('--workers 2');
+});
+
+test.each([
+  [1, 0, 64],
+  [2, 1, 128],
+  [3, 2, 119],
+])('with a journal, one of RS(%i,%i) can use %i GiB, as docs/operations/sizing.md lists it', (k, m, gib) => {
+  expect(warningAt(gib, mapOf(k, m), { isParityOnDisk: true })).toBeUndefined();
+  expect(warningAt(gib + 1, mapOf(k, m), { isParityOnDisk: true })).toContain('--workers 2');
 });
 
 test('the warning names the bound and the number of workers for the whole machine', () => {

@@ -45,6 +45,21 @@ test('data in one hash slot has m full copies as parity, and the limit is that o
   expect(maxMemoryBytes).toBeGreaterThan(1.25 * GIB);
 });
 
+test.each([FIVE, { nodes: 10, code: { k: 8, m: 2 } }])('with parity on disk, %j takes about one copy', (shape) => {
+  const [inMemory, onDisk] = [0, Infinity].map((parityRoomBytes) =>
+    memoryOn({ ...shape, parityRoomBytes }, spread(100 * GIB)),
+  );
+  expect(onDisk!.dataBytes / (100 * GIB)).toSatisfy((share: number) => share > 1.02 && share < 1.1);
+  expect(inMemory?.parityDiskBytes).toBe(0);
+  expect(onDisk!.dataBytes + onDisk!.parityDiskBytes).toBeCloseTo(inMemory!.dataBytes, -1);
+  expect(onDisk!.maxMemoryBytes).toBeLessThan(0.85 * inMemory!.maxMemoryBytes);
+});
+
+test('parity stays in memory as far as it fits the cache, or does not fit the disk', () => {
+  expect(memoryOn({ ...FIVE, parityRoomBytes: Infinity }, spread(GIB / 10))).toEqual(memoryOn(FIVE, spread(GIB / 10)));
+  expect(memoryOn({ ...FIVE, parityRoomBytes: GIB }, spread(100 * GIB)).parityDiskBytes).toBeCloseTo(5 * GIB, -1);
+});
+
 test('the limit leaves room for what is loaded before there is a dictionary', () => {
   const compressed = { ...spread(GIB / 1000), uncompressedBytes: GIB / 10 };
   expect(memoryOn(FIVE, compressed).maxMemoryBytes).toBeGreaterThan(((GIB / 10) * (5 / 3)) / 5);

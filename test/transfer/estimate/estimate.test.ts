@@ -221,6 +221,19 @@ describe('the recommendation', () => {
   });
 });
 
+test('warns if the writes exceed the throughput of the disks, and names the rate that they allow', async () => {
+  const notesWith = async (flags: string): Promise<readonly string[]> => {
+    const args = `estimate --data-size 100gb --value-size 64kb --reads 0 --json ${flags}`.split(' ');
+    return (JSON.parse((await runInProcess(args)).stdout) as Estimate).notes.filter((note) => note.includes('disk'));
+  };
+  const [note = ''] = await notesWith('--writes 1000');
+  const rate = Number(/125.0 MiB\/s \(--disk-throughput\).* slow down to (\d+) keys/.exec(note)?.[1]);
+  expect(await notesWith(`--writes ${rate}`)).toEqual([]);
+  expect(await notesWith(`--writes ${rate + 1}`)).toHaveLength(1);
+  for (const flags of ['--disk-throughput 1GiB/s', '--disk-throughput 1gb', '--persist stop'])
+    expect(await notesWith(`--writes 1000 ${flags}`)).toEqual([]);
+});
+
 test('warns of prices that look hourly, but not of free or cheap resources', () => {
   const sample = describedSample({ dataBytes: GIB, valueBytes: 300, keyBytes: 40 });
   const warningsFor = (memoryPrice: number, corePrice: number): readonly string[] => {

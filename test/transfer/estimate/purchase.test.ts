@@ -13,7 +13,7 @@ import {
   purchaseOf,
 } from '../../../src/transfer/estimate/purchase.js';
 import { NO_REQUESTS, type Rates, type Workload } from '../../../src/transfer/estimate/request-costs.js';
-import { JOURNAL_COST, UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
+import { DISK_TRAFFIC, JOURNAL_COST, UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
 import { codeForZones, survivesZone } from '../../../src/transfer/estimate/zones.js';
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
@@ -62,12 +62,41 @@ test('a journal needs the most disk, and the disks of all machines are billed', 
   expect(bill.total).toBeCloseTo(bill.memory + bill.cpu + bill.disk + bill.traffic);
 });
 
-test.each([1, 4])('the planned disk lowers the memory limit of none of %i workers', (workers) => {
-  const shape = { ...FIVE, workers };
-  const usableBytes = plan(shape, 30).diskBytes / workers - 128 * MIB;
-  expect(dataLimitOf('everysec', { usableBytes, freeBytes: usableBytes, imageBytes: 0 }, false)).toBeGreaterThan(
-    memoryOn(shape, dataOf(30)).maxMemoryBytes / workers,
-  );
+test.each([1, 4])(
+  'the planned disk lowers the memory limit of none of %i workers, and holds their parity',
+  (workers) => {
+    const shape = { ...FIVE, workers };
+    const usableBytes = plan(shape, 30).diskBytes / workers - 128 * MIB;
+    expect(dataLimitOf('everysec', { usableBytes, freeBytes: usableBytes, imageBytes: 0 }, false)).toBeGreaterThan(
+      ((5 / 3) * memoryOn({ ...shape, parityRoomBytes: Infinity }, dataOf(30)).maxMemoryBytes) / workers,
+    );
+  },
+);
+
+test('only a journal takes the parity out of the memory', () => {
+  const bytesWith = (persist: Persist): number => plan(FIVE, 100, undefined, { persist }).machineBytes;
+  expect([bytesWith('off'), bytesWith('always')]).toEqual([bytesWith('stop'), bytesWith('everysec')]);
+  expect(bytesWith('everysec') / bytesWith('stop')).toBeCloseTo(0.62, 1);
+});
+
+test('the disks carry the journals and the parity of the stored bytes, and nothing for reads', () => {
+  const trafficOf = (rates: Partial<Rates>, requests: Partial<Workload> = {}): number =>
+    Number(plan(FIVE, 30, rates, {}, requests).load?.diskTrafficBytes);
+  const { journalPerMember, readPerParity, writtenPerParity } = DISK_TRAFFIC;
+  const perByte = 3 * journalPerMember + 2 * (readPerParity + writtenPerParity);
+  expect(trafficOf({ writes: 1_000 })).toBeCloseTo((1_000 * 1_040 * perByte) / 5, -1);
+  expect(trafficOf({ msets: 100 })).toBe(trafficOf({ writes: 1_000 }));
+  expect(trafficOf({ writes: 1_000 }, { storedShare: 0.5 }) / trafficOf({ writes: 1_000 })).toBeCloseTo(0.5, 1);
+  expect([trafficOf({ reads: 1e5 }), trafficOf({ writes: 1_000 }, { hasJournal: false })]).toEqual([0, 0]);
+});
+
+test('only the throughput beyond that of a plain disk is billed', () => {
+  for (const writes of [10, 1_000]) {
+    const { bill, diskBytes, load } = plan({ ...FIVE, workers: 1 }, 30, { writes }, {}, { valueBytes: 64 * 1024 });
+    const extraMib = Math.max(0, load!.diskTrafficBytes / MIB - 125);
+    expect(extraMib > 0).toBe(writes > 10);
+    expect(bill.disk).toBeCloseTo(5 * ((0.08 * diskBytes) / GIB + 0.04 * extraMib));
+  }
 });
 
 test.each([

@@ -9,6 +9,7 @@ const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 const SIX: Shape = { nodes: 6, code: { k: 4, m: 2 }, zones: 3, eviction: 'lru' };
 const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster', hasJournal: true } as const;
 const FREE_TRAFFIC = { prices: { ...DEFAULT_PRICES, trafficPrice: 0 } };
+const PARITY_IN_MEMORY = { persist: 'stop' } as const;
 
 function demand(gib: number, rates?: Partial<Rates>, rest: Partial<Comparison> = {}): Comparison {
   return {
@@ -91,12 +92,19 @@ test.each([
   [{ ...SIX, nodes: 7 }, 300, { machines: 6, k: 4, m: 2 }],
   [SIX, 1, { machines: 5, k: 3, m: 2 }],
   [{ nodes: 5, code: { k: 3, m: 2 } }, 1_000, { machines: 10, k: 8, m: 2 }],
-])('names a cheaper shape than %j for %i GiB', (shape, gib, cheaper) => {
-  expect(recommend(shape, demand(gib)).cheaperShape).toMatchObject(cheaper);
+])('names a cheaper shape than %j for %i GiB with parity in memory', (shape, gib, cheaper) => {
+  expect(recommend(shape, demand(gib, undefined, PARITY_IN_MEMORY)).cheaperShape).toMatchObject(cheaper);
+});
+
+test('with parity on disk, a wider code does not pay for its machines', () => {
+  expect(recommend({ nodes: 5, code: { k: 3, m: 2 } }, demand(1_000)).cheaperShape).toBeNull();
+  expect(recommend({ ...SIX, nodes: 7 }, demand(300)).cheaperShape).toMatchObject({ machines: 5, k: 3, m: 2 });
 });
 
 test('blames the shape if another one would be cheaper than Valkey', () => {
-  expect(recommend({ ...SIX, nodes: 4, code: { k: 2, m: 1 } }, demand(100)).reason).toContain('a costly shape');
+  expect(
+    recommend({ ...SIX, nodes: 4, code: { k: 2, m: 1 } }, demand(80, undefined, PARITY_IN_MEMORY)).reason,
+  ).toContain('a costly shape');
 });
 
 test('names no shape that would not survive a zone', () => {

@@ -7,7 +7,7 @@ import type { ClusterReport, NodeReport } from '../../../../src/service/reports/
 import { suggestReshape } from '../../../../src/service/reports/status/layout-advice.js';
 import { layoutSummaryOf } from '../../../../src/service/reports/status/layout.js';
 import { overviewOf } from '../../../../src/service/reports/status/overview.js';
-import { isParityOnDisk } from '../../../../src/service/reports/status/parity.js';
+import { isParityOnDisk, leastParityRoomOf } from '../../../../src/service/reports/status/parity.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../../cli/some-reports.js';
 import { GIB, LARGE_DISK, machinesIn, ModelCluster } from '../../../core/cluster/placement/model-cluster.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
@@ -21,11 +21,13 @@ interface Parity {
   /** Undefined for a node of 0.11.0. */
   readonly diskBytes: number | undefined;
   readonly awaitsJournal?: boolean;
+  /** The most parity that the disk takes. */
+  readonly maxBytes?: number;
 }
 
 function withParity(report: ClusterReport, parity: Parity): ClusterReport {
-  const { persist, memoryBytes, diskBytes, awaitsJournal = false } = parity;
-  const parityDisk = persist === 'everysec' && diskBytes !== undefined ? LARGE_DISK : undefined;
+  const { persist, memoryBytes, diskBytes, awaitsJournal = false, maxBytes = LARGE_DISK.maxBytes } = parity;
+  const parityDisk = persist === 'everysec' && diskBytes !== undefined ? { ...LARGE_DISK, maxBytes } : undefined;
   const persistence = { ...DISK, persist, awaitsJournal };
   const nodes = report.nodes.map((node): NodeReport => ({
     ...node,
@@ -112,6 +114,25 @@ test('the capacity grows by the parity that leaves the memory, and the data stay
   expect(Number(onDisk?.capacityBytes) / Number(inMemory?.capacityBytes)).toBeCloseTo(5 / 3, 1);
   expect(onDisk?.capacityBytes).toBeLessThan(5 * 8 * GIB);
   expect(onDisk).toMatchObject({ dataBytes: inMemory?.dataBytes, unusableBytes: {} });
+});
+
+test('the doctor warns of a disk that lacks room for the parity of a full node', async () => {
+  const limited = new ModelCluster({ k: 2, m: 1 }, machinesIn('aaa', 4 * GIB)).settle().report();
+  expect(await doctorSays(withParity(limited, { ...EMPTY, maxBytes: GIB }))).toEqual(
+    ['n1', 'n2', 'n3'].map(
+      (id) =>
+        `warning: the disk of ${id} takes only 1.0 GiB of the 2.0 GiB of parity of a full node, so the rest takes memory`,
+    ),
+  );
+  expect(await doctorSays(withParity(limited, { ...EMPTY, maxBytes: 2 * GIB }))).toEqual([]);
+});
+
+test('a migration counts on no more room for parity than the running nodes report', () => {
+  const report = clusterOf(newMap(2, 1), { 3: DOWN });
+  const rooms = [{ ...EMPTY, maxBytes: GIB }, IN_MEMORY, OLD].map((parity) =>
+    leastParityRoomOf(withParity(report, parity)),
+  );
+  expect(rooms).toEqual([GIB, 0, 0]);
 });
 
 test('unusable memory does not include the parity that it would have had on disk', () => {
