@@ -97,7 +97,7 @@ services:
     volumes: ['n5-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7105:7101', '127.0.0.1:7405:7401', '127.0.0.1:7505:7501', '127.0.0.1:7705:7701']
 
-# With its journal, each node needs 2.5 times its memory limit plus 128 MiB of disk, or it lowers that limit.
+# For its journal and parity, each node needs 4.2 times its memory limit plus 128 MiB of disk, or it holds less.
 volumes:
   n1-data:
   n2-data:

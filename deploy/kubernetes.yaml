@@ -344,7 +344,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 4Gi }
+          requests: { storage: 6Gi }
 ---
 # Source: dcache/templates/users-job.yaml
 # All ports reject every client until this Job has created the users.

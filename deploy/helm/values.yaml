@@ -13,7 +13,8 @@ image:
 mode: ecc
 founders: 5
 
-# The code of a new cluster. With 0, it follows from the founders and their zones: 2 + 1 for three, and 3 + 2 for five.
+# The code of a new cluster. With 0, it follows from the founders and their zones: 2 + 1 for three, 3 + 2 for five,
+# and 4 + 2 for more.
 # Only `dcache cluster reshape` changes it later. These values may then stay, or follow it.
 k: 0
 m: 0
@@ -34,8 +35,9 @@ resources:
   limits: { memory: 1600Mi }
 
 storage:
-  # By default, a new cluster gets what a full node and its journal need, which is 4Gi for the memory above, and an
-  # upgrade keeps the installed size (docs/operations/kubernetes.md#volumes). Set it if you use `helm template`.
+  # By default, a new cluster gets what a full node needs for its journal and parity, which is 6Gi for the memory above,
+  # and an upgrade keeps the installed size (docs/operations/kubernetes.md#volumes).
+  # Set it if you use `helm template`.
   size: ''
   # Accepts a size that cannot hold a full node. `helm template` needs this once the claims have been grown.
   skipSizeCheck: false

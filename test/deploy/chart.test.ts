@@ -245,10 +245,11 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
   });
 
   it.each([
-    ['', '4Gi'],
+    ['', '6Gi'],
+    ['founders: 10, k: 8, m: 2', '5Gi'],
     [STOP, '2Gi'],
     ['mode: raft', '5Gi'],
-    ['resources: { limits: { memory: 8Gi } }', '20Gi'],
+    ['resources: { limits: { memory: 8Gi } }', '33Gi'],
     ['storage: { size: 3Gi }', '3Gi'],
   ])('gives a new cluster with { %s } volumes of %s', (values, storage) => {
     expect(render(values)('StatefulSet').spec).toMatchObject(claimTemplateOf(storage));

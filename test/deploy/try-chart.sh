@@ -128,7 +128,7 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: { name: $name-$zone-$host }
 spec:
-  capacity: { storage: 4Gi }
+  capacity: { storage: 6Gi }
   accessModes: [ReadWriteOnce]
   storageClassName: zonal
   local: { path: /data }

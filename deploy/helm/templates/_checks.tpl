@@ -117,7 +117,8 @@ A small pod may have what `auto` would give it.
 {{- end -}}
 {{- end }}
 
-{{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the root context, the settings and the default of `persist`. */}}
+{{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the root context, the settings, the default of `persist`,
+and optionally `copies`, the size of the data with its parity. Without that, the parity of a full node stays in memory. */}}
 {{- define "dcache.diskMib" -}}
 {{- $limit := divf (include "dcache.bytes" .root.Values.resources.limits.memory) 1048576 -}}
 {{- $limits := (.root.Files.Get "files/settings.yaml" | fromYaml).limits -}}
@@ -128,6 +129,6 @@ A small pod may have what `auto` would give it.
 {{- if ne .root.Values.mode "ecc" }}{{ mulf $data 3 | ceil | int64 }}
 {{- else if eq $persist "off" }}0
 {{- else if eq $persist "stop" }}{{ ceil $data | int64 }}
-{{- else }}{{ mulf $data $limits.journalDiskFactor | addf $limits.journalDiskBaseMib | ceil | int64 }}
+{{- else }}{{ mulf $data (.copies | default 1) $limits.journalDiskFactor | addf $limits.journalDiskBaseMib | ceil | int64 }}
 {{- end -}}
 {{- end }}

@@ -61,8 +61,12 @@
 {{- include "dcache.checkMemory" (dict "root" . "settings" $settings "installed" $set) -}}
 {{- include "dcache.checkClaimTemplate" (dict "root" . "installed" $set) -}}
 
-{{- /* A new volume has a tenth more for its file system, and 512 MiB for the Raft log of each worker. */ -}}
-{{- $diskMib := include "dcache.diskMib" (dict "root" . "settings" $settings "persist" "everysec") | int64 -}}
+{{- /*
+A new volume also holds the parity, of which no default code has more than RS(3,2). It has a tenth more for its file
+system, and 512 MiB for the Raft log of each worker.
+*/ -}}
+{{- $copies := addf 1 (divf (.Values.m | default 2) (.Values.k | default 3)) -}}
+{{- $diskMib := include "dcache.diskMib" (dict "root" . "settings" $settings "persist" "everysec" "copies" $copies) | int64 -}}
 {{- $newSize := divf (addf (mulf $diskMib 1.1) (mul 512 (include "dcache.workers" .))) 1024 | ceil | int64 | printf "%dGi" -}}
 {{- range dig "spec" "volumeClaimTemplates" list $set }}{{ $newSize = .spec.resources.requests.storage }}{{ end -}}
 {{- $newSize = .Values.storage.size | default $newSize -}}
