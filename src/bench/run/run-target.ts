@@ -60,7 +60,8 @@ export async function runningTarget(
   const dialer = clientDialer(credentials);
   const first = await firstReport(endpoints, dialer);
   const { nodes, map } = first;
-  const ecc = nodes.find((node) => node.ecc !== undefined)?.ecc;
+  // The flags of the nodes have the code only until the groups exist.
+  const ecc = map !== undefined && map.groups.length > 0 ? map : nodes.find((node) => node.ecc !== undefined)?.ecc;
   const code = map === undefined ? undefined : ecc && { k: ecc.k, m: ecc.m };
   const shape: ClusterShape = { mode: map === undefined ? 'raft' : 'ecc', nodes: nodes.length, code };
   const notServingNode = nodes.find(({ up, notServing }) => up && notServing !== '');

@@ -17,13 +17,21 @@ const SMALL: readonly Code[] = [
   { k: 3, m: 1 },
 ];
 const DEFAULT_PARITY_POSITIONS = 2;
-/** Wider codes save little more memory, and read more shards for each one that they rebuild. */
+/**
+ * With parity on disk, a wider code saves only disk space. This width survives one of three zones, and leaves any further
+ * machine free to take the shards of a failed one.
+ */
+export const MAX_DEFAULT_WIDTH = 6;
+/** Wider codes save little more space, and read more shards for each one that they rebuild. */
 export const MAX_WISE_WIDTH = 10;
 
-/**
- * @param nodes The cluster size, at least 1. If there are more nodes than the widest code spans, they share its groups.
- */
+/** @param nodes The cluster size, at least 1. If there are more nodes than the code spans, they share its groups. */
 export function defaultCode(nodes: number): Code {
+  return widestCode(Math.min(nodes, MAX_DEFAULT_WIDTH));
+}
+
+/** Returns the code with the default m that spans as many of the nodes as a code can. */
+export function widestCode(nodes: number): Code {
   const k = Math.min(nodes - DEFAULT_PARITY_POSITIONS, LIMITS.maxDataPositions);
   return SMALL[nodes - 1] ?? { k, m: DEFAULT_PARITY_POSITIONS };
 }

@@ -1,6 +1,6 @@
 /** Compares the monthly bill of a planned cluster with that of a Valkey that tolerates as many failures. Pure. */
 import { dollars } from '../../base/amounts.js';
-import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../core/cluster/code-layout.js';
+import { type Code, MAX_DEFAULT_WIDTH, MAX_WISE_WIDTH, widestCode } from '../../core/cluster/code-layout.js';
 import type { Shape } from './cluster-memory.js';
 import type { HotSlot } from './hot-slots.js';
 import type { Bill } from './pricing.js';
@@ -197,8 +197,14 @@ function cheaperShapeOf(shape: Shape, planned: Cluster, demand: Demand): Cheaper
     zones !== undefined && survivesZone(machines, each, zones);
   let best: CheaperShape | undefined;
   for (let machines = 1; machines <= Math.max(nodes, MAX_WISE_WIDTH); machines++) {
-    const usual = zones !== undefined && zones >= MIN_ZONES ? codeForZones(zones, machines) : defaultCode(machines);
-    for (const each of [code, usual]) {
+    const usual = [MAX_DEFAULT_WIDTH, MAX_WISE_WIDTH].map((width) =>
+      zones !== undefined && zones >= MIN_ZONES
+        ? codeForZones(zones, machines, width)
+        : widestCode(Math.min(machines, width)),
+    );
+    for (const each of [code, ...usual].filter(
+      ({ k, m }, i, all) => all.findIndex((one) => one.k === k && one.m === m) === i,
+    )) {
       if (each.k + each.m > Math.min(machines, Math.max(MAX_WISE_WIDTH, code.k + code.m))) continue;
       if (survives(nodes, code) && !survives(machines, each)) continue;
       const { memory, bill, problem } = planCluster(

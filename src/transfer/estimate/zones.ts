@@ -1,6 +1,6 @@
 /** Computes what follows from spreading equal machines over zones as evenly as possible. Pure. */
 import type { NodeId } from '../../base/ids.js';
-import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../core/cluster/code-layout.js';
+import { type Code, defaultCode, MAX_DEFAULT_WIDTH } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
 import { settle } from '../../core/cluster/placement/balance.js';
 import { plannedTolerance } from '../../core/cluster/placement/layout.js';
@@ -62,10 +62,10 @@ export function placedCrossingShare({ k, m }: Code, machines: number, zones: num
   return share;
 }
 
-/** Returns the widest advisable code that survives one of at least `MIN_ZONES` zones. */
-export function codeForZones(zones: number, machines = MAX_WISE_WIDTH): Code {
+/** Returns the widest code of up to `maxWidth` nodes that survives one of at least `MIN_ZONES` zones. */
+export function codeForZones(zones: number, machines = MAX_DEFAULT_WIDTH, maxWidth = MAX_DEFAULT_WIDTH): Code {
   const { m } = defaultCode(machines);
-  return m === 0 ? defaultCode(machines) : { k: Math.min(machines, m * zones, MAX_WISE_WIDTH) - m, m };
+  return m === 0 ? defaultCode(machines) : { k: Math.min(machines, m * zones, maxWidth) - m, m };
 }
 
 /** @param code Undefined in raft mode. */

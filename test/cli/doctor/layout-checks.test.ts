@@ -8,14 +8,21 @@ function warningsOf(cluster: ModelCluster): readonly string[] {
   return checkLayout(cluster.settle().report()).flatMap(({ message, fix }) => (fix ? `${message}: ${fix}` : []));
 }
 
-test.each(['a', 'aaa', 'abc', 'aaaaa', 'abcde', 'aabbc'])('a default cluster in zones %s gets no warning', (zones) => {
-  for (const limitBytes of [GIB / 4, 4 * GIB, Infinity])
-    expect(warningsOf(new ModelCluster(defaultCode(zones.length), machinesIn(zones, limitBytes)).fill(1))).toEqual([]);
-});
+test.each(['a', 'aaa', 'abc', 'aaaaa', 'abcde', 'aabbc', 'abcabcabc', 'aaaaaaaaaaaa'])(
+  'a default cluster in zones %s gets no warning',
+  (zones) => {
+    for (const limitBytes of [GIB / 4, 4 * GIB, Infinity])
+      expect(
+        warningsOf(
+          new ModelCluster(defaultCode(zones.length), machinesIn(zones, limitBytes)).fill(zones.length > 6 ? 0.5 : 1),
+        ),
+      ).toEqual([]);
+  },
+);
 
 test('nine nodes in three zones are advised a code that survives a zone, and then get no warning', () => {
   const machines = machinesIn('abcabcabc');
-  expect(warningsOf(new ModelCluster(defaultCode(9), machines))).toEqual([
+  expect(warningsOf(new ModelCluster({ k: 7, m: 2 }, machines))).toEqual([
     expect.stringMatching(
       /^RS\(7,2\) does not survive .* 3 zones.*17% more memory.*: dcache cluster reshape --k 4 --m 2$/,
     ),

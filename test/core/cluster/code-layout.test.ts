@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkCode, defaultCode } from '../../../src/core/cluster/code-layout.js';
+import { checkCode, defaultCode, widestCode } from '../../../src/core/cluster/code-layout.js';
 import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
 import { node, nodes } from './some-maps.js';
 
@@ -10,10 +10,18 @@ test.each([
   [4, 3, 1],
   [5, 3, 2],
   [6, 4, 2],
-  [12, 10, 2],
-  [40, 24, 2],
+  [7, 4, 2],
+  [40, 4, 2],
 ])('%d nodes use RS(%d, %d) by default', (count, k, m) => {
   expect(defaultCode(count)).toEqual({ k, m });
+});
+
+test('the widest code spans all nodes, up to the limit of k', () => {
+  expect([4, 12, 40].map(widestCode)).toEqual([
+    { k: 3, m: 1 },
+    { k: 10, m: 2 },
+    { k: 24, m: 2 },
+  ]);
 });
 
 test('every default is valid', () => {

@@ -36,7 +36,7 @@ test.each([
   [2, 2, 0],
   [3, 2, 1],
   [4, 3, 1],
-  [7, 5, 2],
+  [7, 4, 2],
 ])('%d nodes have RS(%d, %d)', (nodes, k, m) => {
   expect(resolve({ nodes }).ecc).toMatchObject({ k, m });
 });

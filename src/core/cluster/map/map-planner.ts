@@ -15,6 +15,7 @@
  * I4(c): a primary is removed only once its lease has expired or it has relinquished the group; see {@link mayLeave}.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
+import { widestCode } from '../code-layout.js';
 import { sortedNodeIds } from '../default-layout.js';
 import type { ReleaseRequest } from '../leases/lease-ledger.js';
 import { isUndoDue, planAcceptLoss, planAcknowledgement, planAvoidLoss } from '../loss/loss-plan.js';
@@ -23,7 +24,6 @@ import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
 import { planMove } from '../placement/move-plan.js';
-import { placeGroups } from '../placement/new-groups.js';
 import {
   maxConcurrentGroups,
   groupsToRelease,
@@ -35,8 +35,6 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
-import { foundingCode } from '../placement/zone-code.js';
-import { zonesOf } from '../placement/zones.js';
 import { planReshapeStep } from '../reshape/migration-plan.js';
 import { applyMapCommand, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
 import {
@@ -50,6 +48,7 @@ import {
   kOf,
   sameMember,
 } from './cluster-map.js';
+import { defaultFirstGroups, firstGroupsWith } from './first-groups.js';
 import { completeLearners, isBroken } from './complete-learners.js';
 import { hasEnoughInSync, planDeparture, planFormerRemoval } from './former-members.js';
 import { hasBrokenLink, isIsolated, linkVictim } from './link-failures.js';
@@ -158,18 +157,13 @@ export function planReleases(
 function planCreation(observed: Observations): MapCommand | undefined {
   const { code: usual, isCodeDefault = false } = observed;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
-  const [machineOf, zoneOf] = [machinesOf(observed.workers), zonesOf(observed)];
-  // The usual code spans all founders that a code can, so their zones are known before it is replaced.
-  if (new Set(nodeIds.map(machineOf)).size < usual.k + usual.m || mayMoreArrive(observed)) return undefined;
-  const domains = nodeIds.map((nodeId) => ({ machine: machineOf(nodeId), zone: zoneOf(nodeId) }));
-  const { k, m } = isCodeDefault ? foundingCode(domains, usual) : usual;
-  return {
-    type: 'create-groups',
-    k,
-    m,
-    groups: placeGroups(observed, nodeIds, { k, m }),
-    members: liveMembers(observed, nodeIds),
-  };
+  const machineOf = machinesOf(observed.workers);
+  // The zones of the founders decide whether a default code is replaced, so all that a code could span are awaited.
+  const awaited = isCodeDefault ? widestCode(new Set(observed.members.map(machineOf)).size) : usual;
+  const machines = new Set(nodeIds.map(machineOf)).size;
+  if (machines < Math.max(usual.k + usual.m, awaited.k + awaited.m) || mayMoreArrive(observed)) return undefined;
+  const first = isCodeDefault ? defaultFirstGroups(observed, nodeIds) : firstGroupsWith(usual, observed, nodeIds);
+  return { type: 'create-groups', ...first, members: liveMembers(observed, nodeIds) };
 }
 
 /** Returns whether another founder or worker may still appear, or may still report its shard capacity. */

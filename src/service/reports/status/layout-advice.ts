@@ -1,6 +1,6 @@
 /** Advises a healthy ecc-mode cluster on its code and on memory that it cannot use (docs/operations/scaling.md). Pure. */
 import { formatBytes } from '../../../base/amounts.js';
-import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../../core/cluster/code-layout.js';
+import { type Code, defaultCode, MAX_DEFAULT_WIDTH, MAX_WISE_WIDTH } from '../../../core/cluster/code-layout.js';
 import { GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
 import { judgeLayout, widestGroup } from '../../../core/cluster/placement/layout.js';
@@ -61,13 +61,13 @@ function suggestNarrower(layout: PlannedLayout, zones: number, medium: ParityMed
 }
 
 /**
- * Suggests the code of a new cluster of this size, or a narrower one that keeps the tolerance of zone failures. A cluster
+ * Suggests a wider code that tolerates more failures or saves memory, and keeps the tolerance of zone failures. A cluster
  * with as many groups per node as a new one gets no suggestion, because its operator has chosen the code for these nodes.
  */
 function suggestForGrowth(layout: PlannedLayout, zones: number, medium: ParityMedium): ReshapeSuggestion | undefined {
   const { nodes, groups } = layout;
   if (groups.length >= GROUPS_PER_NODE * nodes.size) return undefined;
-  const machines = Math.min(widestGroup(nodes.values(), 0, 0), MAX_WISE_WIDTH);
+  const machines = Math.min(widestGroup(nodes.values(), 0, 0), medium === 'disk' ? MAX_DEFAULT_WIDTH : MAX_WISE_WIDTH);
   const m = Math.max(layout.m, defaultCode(machines).m);
   const code = { k: Math.min(machines, widestGroup(nodes.values(), m, zones)) - m, m };
   const isWider = code.k > m && code.k + m > layout.k + layout.m;

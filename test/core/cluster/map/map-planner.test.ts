@@ -88,6 +88,13 @@ describe('creation of the groups', () => {
     ]);
   });
 
+  test('waits for the zones of all founders, although the default code is narrower', () => {
+    const changed = { members: nodes(9), code: { k: 4, m: 2 } };
+    const planned = (count: number, isCodeDefault: boolean) =>
+      planMapChange(EMPTY_MAP, observe(EMPTY_MAP, count, {}, { ...changed, isCodeDefault }));
+    expect([planned(8, true), planned(9, true), planned(8, false)]).toMatchObject([undefined, { k: 4 }, { k: 4 }]);
+  });
+
   test('waits for absent founders while others keep arriving, plus a grace period', () => {
     const maxWaitMs = 10 * TIMINGS.heartbeatTimeoutMs;
     const planned = (joinedMsAgo: number, changed: Partial<Observations> = {}) =>

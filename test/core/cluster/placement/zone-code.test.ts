@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkCode, type Code, defaultCode } from '../../../../src/core/cluster/code-layout.js';
+import { checkCode, type Code, widestCode } from '../../../../src/core/cluster/code-layout.js';
 import { foundingCode } from '../../../../src/core/cluster/placement/zone-code.js';
 import { GIB, machinesIn, ModelCluster } from './model-cluster.js';
 
 /** @param zones One letter for each machine. */
 function codeIn(zones: string): Code {
   const nodes = zones.split('').map((zone, i) => ({ zone, machine: String(i) }));
-  return foundingCode(nodes, defaultCode(zones.length));
+  return foundingCode(nodes, widestCode(zones.length));
 }
 
 function anyCodeSurvives(zones: string): boolean {
@@ -28,7 +28,7 @@ test.each([
 
 test.each(['a', 'ab', 'aaaaa', 'aaabbb', 'abcde', 'aabbc', 'abcdefghijkl'])(
   'machines in the zones %s keep the usual code, which survives a zone or has no rival that does',
-  (zones) => expect(codeIn(zones)).toEqual(defaultCode(zones.length)),
+  (zones) => expect(codeIn(zones)).toEqual(widestCode(zones.length)),
 );
 
 test('the shards and the votes of a new cluster survive a zone if any code allows it', () => {

@@ -146,3 +146,12 @@ test('a narrower code costs disk space instead of memory', () => {
   expect(suggestReshape(withParity(report, EMPTY))?.reason).toContain('17% more disk');
   expect(suggestReshape(withParity(report, IN_MEMORY))?.reason).toContain('17% more memory');
 });
+
+test('a cluster that has grown is advised a wider code for its tolerance, but not to save disk space', () => {
+  const commandsFor = (k: number, m: number): readonly (string | undefined)[] => {
+    const report = new ModelCluster({ k, m }, machinesIn('a'.repeat(10)), 2).settle().report();
+    return [IN_MEMORY, EMPTY].map((parity) => suggestReshape(withParity(report, parity))?.command);
+  };
+  expect(commandsFor(3, 2)).toEqual(['dcache cluster reshape --k 8 --m 2', undefined]);
+  expect(commandsFor(2, 1)).toEqual(['dcache cluster reshape --k 8 --m 2', 'dcache cluster reshape --k 4 --m 2']);
+});
