@@ -22,9 +22,9 @@ test('the README has its rules and bills', () => {
 });
 
 test.each(BILLS.map(([, flags, cells]) => [flags, cells]))('the bills for %s are current', async (flags, cells) => {
-  const { plan, valkey } = await estimate(`${RATES} ${flags}`);
+  const { plan, valkey, singleValkey } = await estimate(`${RATES} ${flags}`);
   const [one, two] = valkey.map(({ readsFrom }) => readsFrom);
-  const bills = [plan.reads, two?.primary, two?.replica, one?.replica];
+  const bills = [plan.reads, two?.primary, two?.replica, one?.replica, singleValkey?.readsFrom.primary];
   expect(cells).toBe(bills.map((bill) => dollars(Number(bill?.total))).join(' | '));
 });
 
