@@ -7,6 +7,7 @@
 const MEDIUM = [
   'actors/ecc/disk/checkpoints',
   'actors/ecc/disk/disk-limit',
+  'actors/ecc/disk/shard-pager',
   'actors/ecc/large-node',
   'actors/ecc/overwrite-eviction',
   'actors/ecc/shrink-at-rest',
@@ -150,6 +151,7 @@ export const GATE = [
   'process/ecc-pauses',
   'process/ecc-survival',
   'process/metrics',
+  'process/parity-on-disk',
   'process/recycled-buffers',
   'process/stalled-readers',
   'process/request-costs',

@@ -45,7 +45,7 @@ import type { PendingRequest } from './data/pending-request.js';
 import { DataPeers } from './ecc/data-peers.js';
 import { Reporter } from './ecc/data-report.js';
 import type { Checkpoints } from './ecc/disk/checkpoints.js';
-import { planDiskLimit } from './ecc/disk/disk-limit.js';
+import { placeParity, planDiskLimit } from './ecc/disk/disk-limit.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Leave } from './ecc/leave.js';
 import type { LocalGroups } from './ecc/local-groups.js';
@@ -218,12 +218,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   }
 
   private applyLimits(): void {
-    const { memory, groups, deps } = this;
+    const { memory, groups, deps, checkpoints } = this;
     if (memory === undefined || groups === undefined) return;
     // The setting and the node's data are known only once the map has decided on its images.
     if (deps.disk !== undefined && this.restoredImages.isSettled)
       memory.diskLimitBytes = planDiskLimit(deps.disk, memory, this.isLearner);
     groups.applyMemoryRules();
+    const place = checkpoints?.parityPlace;
+    if (place !== undefined) checkpoints!.pager.place = placeParity(deps.disk!, memory, place, this.isLearner);
   }
 
   leave(): Promise<void> {
@@ -255,6 +257,10 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.router.stop();
   }
 
+  get isHalted(): boolean {
+    return this.stopped && !this.hasFailed;
+  }
+
   /**
    * Returns the images that this node's next incarnation could resume from, in group order, without what an
    * internal error has made suspect. Call it once, after `stop`.
@@ -271,7 +277,9 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   get unsavedBytes(): number {
     const { loads = [], candidateBytes = 0 } = this.groups ?? {};
     const unsaved = loads.filter(({ group }) => this.checkpoints?.covers(group) !== true);
-    const held = unsaved.reduce((sum, { bytes, indexBytes = 0 }) => sum + bytes + indexBytes, candidateBytes);
+    let held = candidateBytes;
+    for (const { group, bytes, indexBytes = 0 } of unsaved)
+      held += Math.max(0, bytes + indexBytes - (this.groups?.replica(group)?.parity?.diskBytes ?? 0));
     return this.restoredImages.exportImages().reduce((sum, image) => sum + heldBytesOf(image), held);
   }
 
@@ -485,6 +493,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       `${what}: ${reason}; its files are set aside; start it again, and it resyncs from its peers`,
     );
     this.stopped = this.hasFailed = true;
+    this.checkpoints?.pager.stop();
     this.restoredImages.onStale(what);
     detach(Promise.resolve(this.checkpoints?.removeJournal()), rethrow, () => this.fail(error));
   }
@@ -551,6 +560,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   fail(error: unknown): void {
     this.stopped = this.hasFailed = true;
     this.ticks.stop();
+    this.checkpoints?.pager.stop();
     this.deps.onFailure(asDcacheError(error));
   }
 }

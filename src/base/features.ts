@@ -28,6 +28,8 @@ export const FEATURE_VERSIONS = {
   expiredFieldCounts: 17,
   /** A cluster that is founded at this version begins its versions at a number of its own. */
   versionOrigins: 17,
+  /** A node with a journal keeps its parity in files to which its images refer (I210). */
+  parityOnDisk: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

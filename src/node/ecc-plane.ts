@@ -225,6 +225,7 @@ export class EccPlane implements NodePlane {
       this.marker.saved,
       this.storedLimit.saved,
     ]);
+    this.store.checkpoints?.pager.stop();
     await this.persistence.folder.close();
   }
 

@@ -45,6 +45,7 @@ export class ImageRetention {
     if (this.state !== 'new') return;
     const { values, logger } = this.deps;
     this.state = 'pending';
+    values.shards.shareAll();
     this.timer = setInterval(() => this.check(), CHECK_MS).unref();
     this.enqueue(async () => {
       for (const folder of await this.folder.kept()) {
@@ -63,6 +64,7 @@ export class ImageRetention {
     if (this.state === 'kept') return;
     const { values, logger } = this.deps;
     this.state = 'kept';
+    values.shards.shareAll();
     clearInterval(this.timer);
     const kept = this.work.then(async () => {
       let folders = await this.folder.keep();

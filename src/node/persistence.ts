@@ -18,8 +18,9 @@ import { freeImage, type GroupImage, heldBytesOf } from '../core/replication/gro
 import { FailedEntry, JournalReplay, type ReplayDeps } from '../core/replication/journal-replay.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SlabPool } from '../core/store/segments/slab-pool.js';
+import { isMediaError } from '../platform/disk/file-io.js';
 import { spaceAt } from '../platform/disk/free-space.js';
-import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
+import { ValueFolder } from '../platform/disk/value-folder.js';
 import type { PersistenceReport } from '../service/reports/cluster-report.js';
 import { diskShortage } from '../service/reports/status/disks.js';
 import type { SaveCheck } from '../service/stop-safety.js';
@@ -101,7 +102,7 @@ export class Persistence {
     const [persist, awaitsJournal] = [deps.persist(), deps.awaitsJournal()];
     const [chosenBytes, diskLimitBytes] = [deps.chosenLimitBytes(), deps.diskLimitBytes()];
     // A cache grows to its limit, so a disk that is too small for the limit is reported from the start.
-    const bytes = chosenBytes === Infinity ? deps.heldBytes() : chosenBytes;
+    const bytes = chosenBytes === Infinity ? this.dataBytes : Math.max(chosenBytes, this.dataBytes);
     const { unsavedGroups = 0, failure, lacksRoom = false } = deps.checkpoints() ?? {};
     return {
       persist,
@@ -115,10 +116,14 @@ export class Persistence {
     };
   }
 
+  private get dataBytes(): number {
+    return this.deps.heldBytes() + this.restoredImages.shards.diskBytes;
+  }
+
   /** The free space that the journal and the images may still need for the present data. */
   get unclaimedBytes(): number {
-    const { persist, heldBytes } = this.deps;
-    return Math.max(0, diskBytesFor(persist(), heldBytes()) - diskBytesFor(persist(), 0) - this.folder.ownBytes);
+    const { persist } = this.deps;
+    return Math.max(0, diskBytesFor(persist(), this.dataBytes) - diskBytesFor(persist(), 0) - this.folder.ownBytes);
   }
 
   /** Whether a shutdown writes images. Until the map has decided on the files, the cluster's setting may be unknown. */
@@ -148,6 +153,8 @@ export class Persistence {
       const faults = await this.folder.checkFiles();
       const lost = faults.filter(({ isLost }) => isLost);
       const checkpoints = this.deps.checkpoints();
+      for (const file of lost.flatMap(({ path }) => this.folder.shards.numberAt(path) ?? []))
+        checkpoints?.pager.onFileLost(file);
       if (lost.length > 0 && !this.isSaving) {
         const fields = { file: lost[0]?.path, files: lost.length };
         this.deps.logger.warn(fields, 'value files are missing or replaced; they are written again from memory');
@@ -162,15 +169,16 @@ export class Persistence {
     return done;
   }
 
-  /**
-   * Reads the files without modifying the directory, which another process may still own. Rejects with CONFIG_INVALID.
-   */
+  /** Reads the files. It changes only free slots of the parity files, if there are any. Rejects with CONFIG_INVALID. */
   async read(): Promise<void> {
     const { self, print } = this.deps;
     const startedAtMs = performance.now();
     const refuse = (error: unknown): never => this.refuse(reasonOf(error), OWNERSHIP_HINT);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
     if (files.length > 0) await this.folder.identify().catch(refuse);
+    const { slots } = this.restoredImages.shards;
+    for (const file of await this.folder.parityFiles().catch(refuse))
+      slots.addFile(file, await this.folder.shards.adopt(file).catch(refuse));
     const progress = new Progress(print);
     let left = 0;
     const onFile = (): void => progress.maybeLog(`${self.nodeId} is loading its values: ${left--} files left`);
@@ -211,7 +219,7 @@ export class Persistence {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
       } else if (image.incarnations.length === 0 || (image.hasDeparted === true && !hasJournal)) {
-        freeImage(image, this.restoredImages.pool);
+        freeImage(image);
         this.unread.push(group);
       } else this.refuseForMemory();
     }
@@ -225,9 +233,14 @@ export class Persistence {
     onFile: () => void,
   ): Promise<Replayed | FailedEntry> {
     const { logger, codecOf, maxBytes, errors } = this.deps;
-    const { pool } = this.restoredImages;
+    const { pool, shards } = this.restoredImages;
+    const pager = this.deps.checkpoints()?.pager;
+    // All images have claimed their slots by now. Without parity files, the last process had all shards in memory.
+    if (shards.slots.hasFiles) pager?.resume();
+    const backpressure = (): Promise<void> | undefined => pager?.whenWrittenBack();
     const replay = new JournalReplay(read, {
       pool,
+      shards,
       layout: STANDARD_LAYOUT,
       codecOf,
       failed,
@@ -240,17 +253,19 @@ export class Persistence {
         if (source.readInto(bytes)) yield* replay.take(number, bytes);
         else replay.skipUnreadable(number);
       };
-      const failure = await this.folder.read(this.folder.journalPath(number), take).catch((error: unknown) => {
-        if (error instanceof FailedEntry) return error;
-        if (isMediaError(error)) return replay.skipUnreadable(number);
-        this.refuse(
-          reasonOf(error),
-          error instanceof MalformedBytes ? 'start the release that wrote them' : OWNERSHIP_HINT,
-        );
-      });
+      const failure = await this.folder
+        .read(this.folder.journalPath(number), take, backpressure)
+        .catch((error: unknown) => {
+          if (error instanceof FailedEntry) return error;
+          if (isMediaError(error)) return replay.skipUnreadable(number);
+          this.refuse(
+            reasonOf(error),
+            error instanceof MalformedBytes ? 'start the release that wrote them' : OWNERSHIP_HINT,
+          );
+        });
       if (!(failure instanceof FailedEntry)) continue;
       errors.record(failure.cause, 'copy', { group: failure.group, position: failure.position });
-      for (const image of replay.finish().images) freeImage(image, pool);
+      for (const image of replay.finish().images) freeImage(image);
       return failure;
     }
     for (const number of replay.damagedFiles) {
@@ -259,6 +274,7 @@ export class Persistence {
       logger.warn({ file }, 'a journal file is corrupt or missing: the affected data is resynced from other nodes');
     }
     const found = replay.finish();
+    while (backpressure() !== undefined) await backpressure();
     const needed = found.images.filter(({ incarnations }) => incarnations.length > 0);
     if (needed.reduce((sum, image) => sum + heldBytesOf(image), 0) > maxBytes) this.refuseForMemory();
     return found;
@@ -291,6 +307,10 @@ export class Persistence {
     this.isSaving = true;
     this.folder.guard.keepsReserve = false;
     this.lost = [];
+    const failures: unknown[] = [];
+    await checkpoints()
+      ?.pager.finish()
+      .catch((error: unknown) => failures.push(error));
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
     const progress = new Progress(print);
@@ -301,7 +321,6 @@ export class Persistence {
       const left = formatBytes(Math.max(0, total - written));
       progress.maybeLog(`${self.nodeId} is writing its values: ${left} left; a second signal stops it without them`);
     };
-    const failures: unknown[] = [];
     if (images.length > 0) await this.copies.releaseIfServed();
     await closed?.catch((error: unknown) => failures.push(error));
     for (const image of images) {
@@ -322,7 +341,8 @@ export class Persistence {
 
   private async readGroup(group: number): Promise<ReadImage | undefined> {
     const { logger } = this.deps;
-    const memory = { pool: this.restoredImages.pool, layout: STANDARD_LAYOUT };
+    const { pool, shards } = this.restoredImages;
+    const memory = { pool, shards, layout: STANDARD_LAYOUT };
     const file = this.folder.imagePath(group);
     try {
       const image = await this.folder.read(file, (source) => decodeImage(source, memory));
@@ -353,7 +373,7 @@ export class Persistence {
   private remove(group: number): void {
     this.copies.hold();
     // The removal is queued now, so that it precedes the group's next image.
-    const removed = this.folder.removeImage(group);
+    const removed = this.folder.removeImage(group).then(this.restoredImages.shards.slots.replaceImage(group, []));
     this.enqueue(() => removed);
   }
 

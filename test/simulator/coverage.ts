@@ -42,6 +42,7 @@ const ECC_POINTS = [
   'near reads put off',
   'departed members put back in sync',
   'shutdown images adopted by a journal',
+  'images that refer to parity files',
   'targets compared with their sources',
   'migrations aborted',
   'fences lifted',

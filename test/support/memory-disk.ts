@@ -6,7 +6,9 @@ import { type DiskSpace, UNLIMITED_SPACE, type ValueDisk } from '../../src/actor
 import type { Prng } from '../../src/base/prng.js';
 import type { ReadImage } from '../../src/core/replication/codecs/image-codec.js';
 import { JournalReplay, type ReplayDeps } from '../../src/core/replication/journal-replay.js';
+import { ShardCache } from '../../src/core/replication/paging/shard-cache.js';
 import { imageIn } from './images.js';
+import { MemoryShardDisk, type ParityFiles, parityBytesIn } from './memory-shard-disk.js';
 
 interface Extent {
   readonly file: number;
@@ -24,6 +26,7 @@ export class ValueFiles {
   readonly images: Map<number, Uint8Array>;
   /** By number. */
   readonly journal: Map<number, Uint8Array>;
+  readonly parity: ParityFiles;
 
   /** It changes with each power loss, and a copy has its own. */
   cacheId = `cache ${caches++}`;
@@ -33,6 +36,7 @@ export class ValueFiles {
   constructor(copyOf?: ValueFiles) {
     this.images = new Map(copyOf?.images);
     this.journal = new Map(copyOf?.journal);
+    this.parity = new Map([...(copyOf?.parity ?? [])].map(([file, slots]) => [file, [...slots]]));
   }
 
   /** Returns a copy of what is flushed. */
@@ -61,15 +65,17 @@ export class ValueFiles {
   }
 
   get imageBytes(): number {
-    return [...this.images.values()].reduce((sum, { length }) => sum + length, 0);
+    return [...this.images.values()].reduce((sum, { length }) => sum + length, parityBytesIn(this.parity));
   }
 
   /** Lists the files, as a starting process does. */
   read(
     deps: Omit<ReplayDeps, 'cacheId'>,
   ): ReturnType<JournalReplay['finish']> & { readonly damagedFiles: readonly number[] } {
-    const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, deps));
-    const replay = new JournalReplay(images, { ...deps, cacheId: this.cacheId });
+    const { shards = new ShardCache(deps.pool) } = deps;
+    for (const [file, slots] of [...this.parity].sort(([a], [b]) => a - b)) shards.slots.addFile(file, slots.length);
+    const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, { ...deps, shards }));
+    const replay = new JournalReplay(images, { ...deps, shards, cacheId: this.cacheId });
     for (const [file, bytes] of [...this.journal].sort(([a], [b]) => a - b))
       Array.from(replay.take(file, bytes.slice()));
     return { ...replay.finish(), damagedFiles: replay.damagedFiles };
@@ -106,9 +112,9 @@ interface DiskOperation {
 /** The number of image pieces that are written per event-loop iteration. */
 const PIECES_PER_STEP = 3;
 
-type QueueId = number | 'journal' | 'flush';
+type QueueId = number | 'journal' | 'flush' | `parity ${string}`;
 /** Runs a task when the disk has taken its time. See `DiskOperation.flushedBytes`. */
-type Later = (task: () => void, flushedBytes: number | undefined) => void;
+type Later = (task: () => void, flushedBytes: number | undefined, isParity: boolean) => void;
 
 /** The disk as one process uses it. */
 export class MemoryDisk implements ValueDisk {
@@ -130,6 +136,7 @@ export class MemoryDisk implements ValueDisk {
   isSynchronous = false;
   /** Lets a checker verify that nothing in the file is still needed. */
   onRemovingJournal: (file: number) => void = () => undefined;
+  readonly shards: MemoryShardDisk;
   private readonly files: ValueFiles;
   private readonly later: Later;
   private readonly queues = new Map<QueueId, DiskOperation[]>();
@@ -139,6 +146,10 @@ export class MemoryDisk implements ValueDisk {
   constructor(files: ValueFiles, later: Later) {
     this.files = files;
     this.later = later;
+    this.shards = new MemoryShardDisk(files.parity, {
+      ask: (queue, step, flushedBytes) => this.ask(`parity ${queue}`, step, flushedBytes),
+      requireSpace: (bytes) => this.requireSpace(bytes),
+    });
     // A starting process flushes what it reads.
     files.unflushed = [];
   }
@@ -296,15 +307,19 @@ export class MemoryDisk implements ValueDisk {
       const settle = (error?: Error): void => (error === undefined ? resolve() : reject(error));
       queue.push({ step, flushedBytes, ...(tear && { tear }), settle });
       if (this.isSynchronous) this.completeAll();
-      else if (queue.length === 1) this.scheduleQueue(queue);
+      else if (queue.length === 1) this.scheduleQueue(queue, String(name).startsWith('parity'));
     });
   }
 
-  private scheduleQueue(queue: DiskOperation[]): void {
-    this.later(() => {
-      if (!this.isHung) this.work(queue);
-      if (queue.length > 0) this.scheduleQueue(queue);
-    }, queue[0]?.flushedBytes);
+  private scheduleQueue(queue: DiskOperation[], isParity: boolean): void {
+    this.later(
+      () => {
+        if (!this.isHung) this.work(queue);
+        if (queue.length > 0) this.scheduleQueue(queue, isParity);
+      },
+      queue[0]?.flushedBytes,
+      isParity,
+    );
   }
 
   private work(queue: DiskOperation[]): void {

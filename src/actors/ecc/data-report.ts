@@ -62,7 +62,14 @@ export class Reporter {
     const lostGroups = [...lost].sort((a, b) => a - b);
     const memory = underLimit(this.store.memory, this.deps.memoryRules.maxBytes);
     const resyncPauseMs = resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
-    const sums = { primaryCount, candidateBytes, resyncPauseMs, maxPositions: this.maxPositions, ...this.room };
+    const sums = {
+      primaryCount,
+      candidateBytes,
+      resyncPauseMs,
+      maxPositions: this.maxPositions,
+      ...this.room,
+      ...this.parityDisk,
+    };
     const migration = groups?.migrations.report?.state;
     return { map, mapIndex, incarnation, leaseLeftMs: lease.leftMs, lostGroups, transfers, memory, migration, ...sums };
   }
@@ -99,6 +106,7 @@ export class Reporter {
       ...capacity,
       ...(maxBytes !== Infinity && { limitBytes: maxBytes }),
       ...this.room,
+      ...this.parityDisk,
       loads: this.meter.loads,
       refillPaused: resyncWatch.backoff.isPaused(nowMs),
       damaged: groups?.damaged ?? [],
@@ -126,6 +134,18 @@ export class Reporter {
     // An acting primary needs a grant's memory again once its group has healed.
     const grantBytes = (groups?.actingCount ?? 0) * memory.defaultGrantBytes;
     return { roomBytes: Math.max(0, Math.floor(memory.growthBytes + memory.deferredBytes - grantBytes)) };
+  }
+
+  private get parityDisk(): Pick<DataReport, 'parityDisk'> {
+    const { checkpoints, restoredImages } = this.store;
+    if (checkpoints?.parityPlace !== 'disk') return {};
+    const { layout = STANDARD_LAYOUT } = this.deps;
+    const { rules, allowedBytes } = restoredImages.shards;
+    let smallShardBytes = 0;
+    for (let number = 1; layout.sizeBytes(number) < Math.min(rules.minShardBytes, layout.largestBytes); number++)
+      smallShardBytes += layout.sizeBytes(number);
+    const maxBytes = Math.floor(Math.min(allowedBytes, Number.MAX_SAFE_INTEGER));
+    return { parityDisk: { cacheBytes: rules.cacheBytes, smallShardBytes, maxBytes } };
   }
 
   private get maxPositions(): number {

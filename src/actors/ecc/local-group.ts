@@ -281,7 +281,7 @@ export class LocalGroup implements GroupPort {
 
   get load(): MeteredPosition {
     const { id: group, replica } = this;
-    let bytes = replica.parity?.heldBytes ?? 0;
+    let bytes = replica.parity?.totalBytes ?? 0;
     let [indexBytes, requests] = [0, 0];
     for (let position = 0; position < this.deps.spec.k; position++) {
       const store = replica.state(position)?.store;
@@ -289,7 +289,8 @@ export class LocalGroup implements GroupPort {
       if (store !== undefined) indexBytes += store.index.heldBytes + store.table.overheadBytes;
       requests += this.services[position]?.requests ?? 0;
     }
-    return { group, bytes, indexBytes, requests };
+    const diskBytes = replica.parity && bytes - replica.parity.cache.countedPartOf(bytes);
+    return { group, bytes, ...(diskBytes && { diskBytes }), indexBytes, requests };
   }
 
   /** Call it before `onMap`, and before the first step. A partition whose slots change gets a new service (I71 e). */
@@ -320,7 +321,9 @@ export class LocalGroup implements GroupPort {
     let bytes = positionReserveBytes(this.stores.length, unitBytes);
     // That estimate has one unit for each grant, which is its minimum.
     if (replica.parity !== undefined)
-      bytes += replica.parity.heldBytes + this.stores.length * (defaultGrantBytes - unitBytes);
+      bytes +=
+        replica.parity.cache.countedPartOf(replica.parity.totalBytes) +
+        this.stores.length * (defaultGrantBytes - unitBytes);
     for (const { table, index } of this.stores)
       bytes += index.heldBytes + (position === undefined ? 0 : table.chargedBytes);
     return movedShare * bytes;
@@ -459,8 +462,19 @@ export class LocalGroup implements GroupPort {
     scheduler.nextIteration(() => this.deps.suspect(this.id, stripe));
   }
 
-  /** Replies immediately, so that a degraded read on another node never waits for entries to be applied here. */
-  private serveShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
+  /**
+   * Replies without waiting for entries to be applied here, which a degraded read on another node never does. I210 c: a
+   * reply without the parity shard would say that there is none.
+   */
+  private serveShards(from: GroupMember, request: ShardRequest): void {
+    const { parity } = this.replica;
+    if (parity === undefined) return this.sendShards(from, request);
+    parity.whenWhole(request.stripe, (isWhole) => {
+      if (isWhole) this.sendShards(from, request);
+    });
+  }
+
+  private sendShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
     const { id: group, replica } = this;
     const { data, parity } = replica.shardsOf(stripe);
     this.deps.links.send(from.nodeId, {

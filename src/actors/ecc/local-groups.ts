@@ -456,7 +456,7 @@ export class LocalGroups {
         nodeId: self.nodeId,
         mapIndex,
       }));
-    return images.filter((image) => image.incarnations.length > 0 || heldBytesOf(image) > 0);
+    return images.filter((image) => image.incarnations.length + image.parity.shards.length + heldBytesOf(image) > 0);
   }
 
   private listServices(): void {

@@ -44,7 +44,7 @@ export function statsOf(
   const bytes = memory?.heldBytes ?? 0;
   const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
   const deferredBytes = Math.floor(memory?.deferredBytes ?? 0);
-  const parityDiskBytes = 0;
+  const parityDiskBytes = memory?.shards.diskBytes ?? 0;
   return { keys, isTakingOver, bytes, deferredBytes, bytesFor: reported, parityDiskBytes };
 }
 
@@ -65,7 +65,11 @@ export function writableOf(
  * evicting the keys with a TTL.
  */
 function reclaimableBytesOf(replica: LocalGroup['replica'], policy: EvictionPolicy): number {
-  let [heldBytes, writtenBytes, keptBytes] = [replica.parity?.heldBytes ?? 0, 0, 0];
+  let [heldBytes, writtenBytes, keptBytes] = [
+    replica.parity?.cache.countedPartOf(replica.parity.totalBytes) ?? 0,
+    0,
+    0,
+  ];
   for (let position = 0; position < LIMITS.maxDataPositions; position++) {
     const state = replica.state(position);
     if (state === undefined) continue;

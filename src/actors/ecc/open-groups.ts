@@ -43,6 +43,8 @@ export interface StoreParts
   readonly peers: DataPeers;
   readonly resyncWatch: ResyncWatch;
   readonly router: EccRouter;
+  /** Whether the store has been stopped in good order. */
+  readonly isHalted: boolean;
   guarded(work: () => void): void;
   fail(error: unknown): void;
   report(): void;
@@ -61,7 +63,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const codings = new Map<string, ReturnType<LocalGroupsDeps['codingOf']>>();
   checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
-  const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers);
+  const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers, restoredImages.shards);
   const unsentBytes = (to: NodeId): number => peers.links?.unsentBytes(to) ?? 0;
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, unsentBytes });
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
@@ -125,12 +127,19 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
 
 export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: DiskDeps): Checkpoints {
   const { self, code, scheduler, logger } = deps;
+  const cache = parts.restoredImages.shards;
+  const storedBytesOf = (group: number): number => parts.groups?.replica(group)?.parity?.diskBytes ?? 0;
   return new Checkpoints({
     ...disk,
+    cache,
+    storedBytesOf,
+    hasFreeMemory: () => parts.memory?.hasSpareMemory(cache.marginBytes) === true,
+    onShardDamaged: () => parts.groups?.scrubber.repairMissing(),
     self,
     m: code.m,
     logger,
     scheduler: guardedScheduler(scheduler, (task) => parts.guarded(task)),
+    pagerScheduler: guardedScheduler(scheduler, (task) => (parts.isHalted ? task() : parts.guarded(task))),
     enrollment: () => {
       const clusterId = parts.currentView?.clusterId;
       return clusterId === undefined ? undefined : { clusterId, mapIndex: parts.newestIndex };
@@ -144,7 +153,7 @@ export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: D
     heldBytes: () => parts.memory?.heldBytes ?? 0,
     bytesOf: (group) => {
       const { bytes = 0, indexBytes = 0 } = parts.groups?.groups.get(group)?.load ?? {};
-      return bytes + indexBytes;
+      return bytes + indexBytes - storedBytesOf(group);
     },
     replica: (group) => parts.groups?.replica(group),
     onProgress: (group) => parts.guarded(() => parts.groups?.onDiskProgress(group)),

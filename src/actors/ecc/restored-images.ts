@@ -22,6 +22,7 @@ import {
   hasRestartedEmpty,
   isUndecided,
 } from '../../core/replication/group-image.js';
+import { PAGING_RULES, ShardCache } from '../../core/replication/paging/shard-cache.js';
 import { SlabPool } from '../../core/store/segments/slab-pool.js';
 
 export interface RestoredImagesListener {
@@ -34,6 +35,8 @@ export interface RestoredImagesListener {
 export class RestoredImages {
   /** The node's memory pool. Images are read into it and then used in place. */
   readonly pool: SlabPool;
+  /** The node's parity shards, which likewise stay where the images have them. */
+  readonly shards: ShardCache;
   private readonly self: GroupMember;
   private readonly listener: RestoredImagesListener | undefined;
   /** The images by group. */
@@ -43,8 +46,9 @@ export class RestoredImages {
 
   private hasUnreadFiles = false;
 
-  constructor(self: GroupMember, listener?: RestoredImagesListener, pool = new SlabPool()) {
+  constructor(self: GroupMember, listener?: RestoredImagesListener, pool = new SlabPool(), paging = PAGING_RULES) {
     this.pool = pool;
+    this.shards = new ShardCache(pool, paging);
     this.self = self;
     this.listener = listener;
   }
@@ -133,7 +137,7 @@ export class RestoredImages {
       else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
       const fits = group !== undefined && fitsPosition(image, group);
       if (fits) useful.set(id, image);
-      else freeImage(image, this.pool);
+      else freeImage(image);
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
       if (isResumed) this.unused.delete(id);
       // An image with a journal is adopted by the code that replays the journal.

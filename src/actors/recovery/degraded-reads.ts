@@ -21,7 +21,7 @@ import { RebuiltCache } from './rebuilt-cache.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';
 import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';
-import { ShardSet } from './shard-set.js';
+import { ShardSet, withOwnShard } from './shard-set.js';
 
 export interface DegradedReadsDeps {
   readonly self: NodeId;
@@ -126,7 +126,7 @@ export class DegradedReads implements SegmentRebuilder {
     const answered = new Set<NodeId>();
     const haveAll = (): boolean => fetcher.isAnsweredBy(answered);
     const tried = new TriedPlans('background');
-    return this.withView(segment, async (view) => {
+    return this.withView(segment, async (view, hasOwnShard) => {
       const solve = this.attempt(position, segment, view, tried);
       const found = await fetcher.ask(
         number,
@@ -138,6 +138,7 @@ export class DegradedReads implements SegmentRebuilder {
       );
       if (found instanceof Uint8Array) this.giveBack(position, segment, found);
       if (this.missing(position, number) !== segment) return 'here';
+      if (!hasOwnShard) return 'unclear';
       const mayBeKnown = view.recorded.some(
         (other) => other.position !== position && isHeld(other.position) && !view.bytesOf(other),
       );
@@ -203,17 +204,19 @@ export class DegradedReads implements SegmentRebuilder {
   }
 
   /** Lends `use` the local shards of the stripe, to which remote shards can be added, until it settles. */
-  private async withView<Result>(
+  private withView<Result>(
     { number, sizeBytes }: Segment,
-    use: (view: ShardSet) => Promise<Result>,
+    use: (view: ShardSet, hasOwnShard: boolean) => Promise<Result>,
   ): Promise<Result> {
     const { replica, self, buffers } = this.deps;
-    const view = new ShardSet(sizeBytes, replica.shardsOf(number), self, buffers);
-    try {
-      return await use(view);
-    } finally {
-      view.release();
-    }
+    return withOwnShard(replica.parity, number, async (hasOwnShard) => {
+      const view = new ShardSet(sizeBytes, replica.shardsOf(number), self, buffers);
+      try {
+        return await use(view, hasOwnShard);
+      } finally {
+        view.release();
+      }
+    });
   }
 
   /**

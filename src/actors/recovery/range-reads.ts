@@ -2,7 +2,7 @@
  * Decodes ranges of the segments that this node has folded, and serves the terms for other nodes' ranges
  * (docs/internals/recovery.md, I58). There is one instance per group.
  *
- * An attempt takes the term of the local parity shard immediately, and names the other shards by the checksums that it
+ * An attempt takes the term of the local parity shard as it is at its start, and names the other shards by the checksums that it
  * records at that moment, so later folds do not affect it. The requests of one event-loop iteration share a message per
  * holder. If a holder is slow or has another shard, a second attempt without it runs beside the first. A read that
  * these cannot finish fails, and the caller rebuilds the whole segment, which also finds corrupt shards.
@@ -13,6 +13,7 @@ import { type ErasureCode, hasPosition, type PositionSet, withPosition } from '.
 import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../../core/recovery/range-code.js';
 import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../core/replication/codecs/range-codec.js';
 import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../core/replication/messages.js';
+import { readTerm } from '../../core/replication/paging/shard-terms.js';
 import type { Replica } from '../../core/replication/replica.js';
 import type { PartitionStore } from '../../core/store/segments/partition-store.js';
 import type { Segment } from '../../core/store/segments/segment.js';
@@ -53,6 +54,7 @@ interface Attempt {
   readonly decoded: Int32Array;
   /** One piece for each packet that the range overlaps. */
   readonly pieces: Piece[];
+  /** It has one more while the attempt is being started. */
   missingTerms: number;
   hasFailed: boolean;
 }
@@ -123,22 +125,37 @@ export class RangeReads {
     if (!this.tryAttempt(read)) finish(read, 'unavailable');
   }
 
-  /** Replies immediately, so that a read on another node never waits for entries to be applied here. */
+  /** Waits only for the disk, so that a read on another node never waits for entries to be applied here. */
   onRequest(from: GroupMember, { group, requestId, position, ranges }: RangeRequest): void {
     const { replica, code } = this.deps;
     const store = position < code.k ? replica.state(position)?.store : undefined;
     const parity = replica.parity?.parityIndex === position - code.k ? replica.parity : undefined;
     const terms = new Int32Array(replyWords(ranges));
-    let at = 0;
+    let missingTerms = 1;
+    const onDone = (): void => {
+      if (--missingTerms === 0) this.deps.send(from.nodeId, { type: 'range-reply', group, requestId, terms });
+    };
+    let next = 0;
     for (const range of ranges) {
-      const shard = (store && dataShardOf(store, range)) ?? parity?.contentOf(range.stripe);
-      if (shard !== undefined && shard.checksum === range.checksum) {
-        terms[at] = 1;
-        terms[at + 1] = addTerm(shard.words, this.packetWords(shard), range, terms, at + TERM_HEADER_WORDS);
+      const head = next;
+      const at = head + TERM_HEADER_WORDS;
+      next = at + range.words;
+      const segment = store && dataShardOf(store, range);
+      const content = parity?.contentOf(range.stripe);
+      if (segment !== undefined && segment.checksum === range.checksum) {
+        terms[head] = 1;
+        terms[head + 1] = addTerm(segment.words, this.packetWords(segment), range, terms, at);
+      } else if (parity !== undefined && content?.checksum === range.checksum) {
+        const { shard } = content;
+        missingTerms++;
+        readTerm(parity.cache.reader, shard, this.packetWords(shard), range, { target: terms, at }, (margins) => {
+          terms[head] = margins === undefined ? 0 : 1;
+          terms[head + 1] = margins ?? 0;
+          onDone();
+        });
       }
-      at += TERM_HEADER_WORDS + range.words;
     }
-    this.deps.send(from.nodeId, { type: 'range-reply', group, requestId, terms });
+    onDone();
   }
 
   onReply(from: GroupMember, { requestId, terms }: RangeReply): void {
@@ -177,7 +194,7 @@ export class RangeReads {
       this.plan(read.position, own, shard.positions, usable);
     if (sources === undefined) return false;
     const decoded = new Int32Array(read.words);
-    const attempt: Attempt = { read, decoded, pieces: [], missingTerms: 0, hasFailed: false };
+    const attempt: Attempt = { read, decoded, pieces: [], missingTerms: 1, hasFailed: false };
     const packetWords = this.packetWords(segment);
     read.runningAttempts++;
     for (let at = 0; at < read.words;) {
@@ -190,12 +207,18 @@ export class RangeReads {
         const checksum = shard.checksums.get(position) ?? shard.checksum;
         const range: ShardRange = { stripe: segment.number, checksum, mask, column, words };
         const holder = this.holders[position];
-        if (position === own) piece.margins = addTerm(shard.words, packetWords, range, decoded, at);
-        else if (holder !== undefined) this.enqueue(holder, position, range, piece);
+        if (position === own) {
+          attempt.missingTerms++;
+          readTerm(parity.cache.reader, shard.shard, packetWords, range, { target: decoded, at }, (margins) => {
+            if (margins === undefined) return this.fail(attempt, own);
+            piece.margins ^= margins;
+            if (--attempt.missingTerms === 0) complete(attempt);
+          });
+        } else if (holder !== undefined) this.enqueue(holder, position, range, piece);
       }
       at += words;
     }
-    if (attempt.missingTerms === 0) complete(attempt);
+    if (--attempt.missingTerms === 0) complete(attempt);
     return true;
   }
 

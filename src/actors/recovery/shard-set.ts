@@ -13,6 +13,7 @@ import {
   sameSegment,
 } from '../../core/recovery/rebuild-plan.js';
 import type { DataShard, ShardReply } from '../../core/replication/messages.js';
+import type { ParityShards } from '../../core/replication/parity-shards.js';
 import type { ShardBuffers } from './shard-buffers.js';
 
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
@@ -151,4 +152,17 @@ export class ShardSet {
     this.borrowed.push(buffer);
     return buffer;
   }
+}
+
+/**
+ * Calls `use` in a step in which the stripe's local parity shard, if there is one, is in memory. Its argument is false
+ * if the disk does not answer, in which case the shard's absence proves nothing (I210 c).
+ */
+export function withOwnShard<Result>(
+  parity: ParityShards | undefined,
+  stripe: number,
+  use: (isWhole: boolean) => Promise<Result>,
+): Promise<Result> {
+  if (parity === undefined || parity.isWhole(stripe)) return use(true);
+  return new Promise((resolve) => parity.whenWhole(stripe, (isWhole) => resolve(use(isWhole))));
 }

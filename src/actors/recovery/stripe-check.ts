@@ -25,7 +25,7 @@ import type { RebuildScheduler } from './rebuild-scheduler.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';
 import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';
-import { ShardSet } from './shard-set.js';
+import { ShardSet, withOwnShard } from './shard-set.js';
 
 export interface StripeCheckDeps {
   readonly self: NodeId;
@@ -117,9 +117,9 @@ export class StripeCheck {
       bytes += segment.length;
       findings.push(await this.checkSegment(position, segment));
     }
-    const shard = replica.parity?.shard(stripe);
-    if (shard !== undefined && replica.isInSync) {
-      bytes += shard.length * (replica.parity?.contributions(stripe).length ?? 0);
+    const content = replica.parity?.contentOf(stripe);
+    if (content !== undefined && replica.isInSync) {
+      bytes += content.shard.sizeBytes * content.checksums.size;
       findings.push(await this.checkParity(stripe));
     }
     return { findings, bytes };
@@ -182,6 +182,10 @@ export class StripeCheck {
     for (let attempt = 0; attempt < MAX_CHECKS && parity !== undefined && replica.isInSync; attempt++) {
       const contributions = parity.contributions(stripe);
       const finding = await this.gather(stripe, contributions, (gathered) => {
+        if (!parity.isWhole(stripe)) return 'unchecked';
+        // The stored copy was damaged, which has reset the shard.
+        if (!parity.hasShard(stripe) && parity.owedAt(stripe).length > 0)
+          return this.refold(stripe, contributions, gathered);
         if (!sameContributions(contributions, parity.contributions(stripe))) return undefined;
         return this.verifyParity(stripe, parity, contributions, gathered);
       });
@@ -195,26 +199,40 @@ export class StripeCheck {
     stripe: number,
     parity: ParityShards,
     contributions: readonly Contribution[],
-    { segments, hadMismatches }: Gathered,
+    gathered: Gathered,
   ): Finding {
     const { replica, group, logger } = this.deps;
+    const { segments, hadMismatches } = gathered;
     if (segments.size < contributions.length) return hadMismatches ? 'unmended' : 'unchecked';
     const shard = parity.shard(stripe);
     if (shard === undefined || this.isParityOf(shard, segments, parity.parityIndex)) return 'right';
     logger.warn({ group, stripe, parity: parity.parityIndex }, 'a parity shard is corrupt: recomputing it');
     replica.resetShard(stripe);
+    return this.refold(stripe, contributions, gathered);
+  }
+
+  private refold(stripe: number, contributions: readonly Contribution[], { segments }: Gathered): Finding {
+    const { replica } = this.deps;
     for (const { position, checksum } of contributions) {
       const bytes = segments.get(position);
       if (bytes !== undefined) replica.parity?.refold(position, stripe, bytes, checksum);
     }
-    return 'mended';
+    return segments.size < contributions.length ? 'unmended' : 'mended';
   }
 
   /**
-   * Fetches the wanted segments of the stripe in one round of requests and lends them to `use`. Resolves with its
-   * result.
+   * Fetches the wanted segments of the stripe in one round of requests and lends them to `use`, with the local
+   * parity shard in memory if possible. Resolves with its result.
    */
-  private async gather<Result>(
+  private gather<Result>(
+    stripe: number,
+    wanted: readonly Contribution[],
+    use: (gathered: Gathered) => Result,
+  ): Promise<Result> {
+    return withOwnShard(this.deps.replica.parity, stripe, () => this.gatherNow(stripe, wanted, use));
+  }
+
+  private async gatherNow<Result>(
     stripe: number,
     wanted: readonly Contribution[],
     use: (gathered: Gathered) => Result,
@@ -247,7 +265,10 @@ export class StripeCheck {
     };
     try {
       await turns.run(async () => void (await fetcher.ask(stripe, view, attempt)), 'background', true).done;
-      return use({ segments, hadMismatches: wrong > 0 });
+      // The shard may have left memory again.
+      const lend = (): Promise<Result> =>
+        new Promise((resolve) => resolve(use({ segments, hadMismatches: wrong > 0 })));
+      return await withOwnShard(replica.parity, stripe, lend);
     } finally {
       view.release();
     }

@@ -4,9 +4,9 @@
  */
 import { assert } from '../../base/assert.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import type { Block, SlabPool } from '../store/segments/slab-pool.js';
 import { applyChange, type ChangeResult, type FoldType, type ShardChange } from './fold-job.js';
 import type { DeferredChange, FoldQueue, PendingFolds } from './fold-queue.js';
+import type { CachedShard } from './paging/cached-shard.js';
 
 export interface FoldDeferral {
   readonly queue: FoldQueue;
@@ -14,15 +14,9 @@ export interface FoldDeferral {
   onApplied(): void;
 }
 
-export interface ShardMemory {
-  /** A worker's result replaces it. */
-  block: Block;
-}
-
 export interface DeferredFoldsDeps {
   readonly codec: ErasureCodec;
   readonly parityIndex: number;
-  readonly pool: SlabPool;
   /** Without it, every change runs inline. */
   readonly deferral: FoldDeferral | undefined;
   onApplied(number: number, corrupt: readonly ShardChange[]): void;
@@ -49,14 +43,16 @@ export class DeferredFolds {
     return this.byStripe.get(number)?.deferred.some(({ change }) => change.position === position) === true;
   }
 
-  add(number: number, shard: ShardMemory, deferred: DeferredChange): void {
+  add(number: number, shard: CachedShard, deferred: DeferredChange): void {
     const changes = this.byStripe.get(number) ?? this.begin(number, shard);
+    // A write-back that is in progress lacks this change.
+    shard.change();
     this.queue.add(changes, deferred);
   }
 
   /** `segment` is only read. */
-  addUnfold(number: number, shard: ShardMemory, position: number, segment: Uint8Array, checksum: number): void {
-    const { bytes, unpin } = this.queue.share(segment, shard.block.bytes.length);
+  addUnfold(number: number, shard: CachedShard, position: number, segment: Uint8Array, checksum: number): void {
+    const { bytes, unpin } = this.queue.share(segment, shard.sizeBytes);
     this.add(number, shard, { change: { type: 'unfold', position, bytes, length: segment.length, checksum }, unpin });
   }
 
@@ -86,22 +82,22 @@ export class DeferredFolds {
     return this.deps.deferral.queue;
   }
 
-  private begin(number: number, shard: ShardMemory): PendingFolds {
-    const { codec, parityIndex, pool } = this.deps;
+  private begin(number: number, shard: CachedShard): PendingFolds {
+    const { codec, parityIndex } = this.deps;
     const changes: PendingFolds = {
       deferred: [],
       parityIndex,
-      shard: () => shard.block.bytes,
+      shard: () => shard.change().bytes,
       applyInline: () => {
-        shard.block.loan?.detach();
+        const block = shard.change();
+        block.loan?.detach();
         const results = changes.deferred.map(({ change }) =>
-          this.queue.runInline(change.type, () => applyChange(codec, parityIndex, change, shard.block.bytes)),
+          this.queue.runInline(change.type, () => applyChange(codec, parityIndex, change, block.bytes)),
         );
         this.onApplied(number, results);
       },
       swapIn: (block, results) => {
-        pool.free(shard.block);
-        shard.block = block;
+        shard.replaceBlock(block);
         this.onApplied(number, results);
       },
     };

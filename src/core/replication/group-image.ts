@@ -6,11 +6,11 @@
 import type { ClusterId, Incarnation, NodeId } from '../../base/ids.js';
 import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
-import type { SlabPool } from '../store/segments/slab-pool.js';
 import type { EntryHeader } from './codecs/entry-codec.js';
+import type { DetachedShards } from './detached-shards.js';
 import type { ImageHistory } from './image-history.js';
 import type { LogEntry } from './messages.js';
-import type { DetachedShards, ParityShards } from './parity-shards.js';
+import type { ParityShards } from './parity-shards.js';
 import type { SegmentCandidates } from './resync/segment-candidates.js';
 
 /** A partition's state, in the form in which a replica holds it. */
@@ -113,18 +113,19 @@ export function hasRestartedEmpty(image: ImageHead, group: Group): boolean {
 /** Returns the memory that the image holds. */
 export function heldBytesOf({ partitions, parity, retained }: GroupHoldings): number {
   let bytes = retained.heldBytes;
-  for (const { block } of parity.shards) bytes += block.bytes.length;
+  for (const { shard } of parity.shards) bytes += shard.block?.bytes.length ?? 0;
   for (const { store } of partitions)
     bytes += store.index.heldBytes + store.table.overheadBytes + store.table.raw.heldBytes;
   return bytes;
 }
 
 /** Frees the image's memory. */
-export function freeImage(
-  { partitions, parity, retained }: Pick<GroupHoldings, 'partitions' | 'parity' | 'retained'>,
-  pool: SlabPool,
-): void {
+export function freeImage({
+  partitions,
+  parity,
+  retained,
+}: Pick<GroupHoldings, 'partitions' | 'parity' | 'retained'>): void {
   for (const { store } of partitions) store.clear();
-  for (const { block } of parity.shards) pool.free(block);
+  for (const { shard } of parity.shards) shard.free();
   retained.clear();
 }

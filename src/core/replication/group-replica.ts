@@ -413,7 +413,7 @@ export class GroupReplica {
   /**
    * Returns all local shards of one stripe, for a rebuild on another node. An out-of-sync node supplies them too:
    * nothing relies on them and they may be stale, but each shard is identified by its checksums. The bytes are borrowed
-   * and must be copied before anything else runs.
+   * and must be copied before anything else runs. The parity shard is omitted unless `ParityShards.isWhole` holds.
    */
   shardsOf(stripe: number): Shards {
     const held: DataShard[] = [];

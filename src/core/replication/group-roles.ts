@@ -50,7 +50,7 @@ export class GroupRoles {
   /** Set at a parity position. */
   readonly parity: ParityShards | undefined;
   readonly sums = new MemorySumsCache(() =>
-    countMemory(this.holdings, this.parity, this.retained, this.suspects.values()),
+    countMemory(this.holdings, this.parity, this.retained, this.suspects.values(), this.deps.memory.countsParity),
   );
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
@@ -91,10 +91,13 @@ export class GroupRoles {
     const deferral = parts.foldQueue && { queue: parts.foldQueue, onApplied: () => this.sums.invalidate() };
     this.parity =
       shardPosition >= k && m > 0
-        ? new ParityShards(codec, shardPosition - k, layout, memory.pool, deferral)
+        ? new ParityShards(codec, shardPosition - k, layout, memory.shards, deferral)
         : undefined;
     this.missing = new MissingStripes(layout, (number) => this.parity?.hasShard(number) === true);
-    if (this.parity !== undefined) this.parity.onShard = (number, change) => this.missing.onShard(number, change);
+    if (this.parity !== undefined) {
+      this.parity.onShard = (number, change) => this.missing.onShard(number, change);
+      this.parity.onDamaged = (number) => this.resetShard(number);
+    }
     this.passes = new SegmentPasses(parts.segmentsPerStep);
     this.holdings = Array.from({ length: k }, () => undefined);
     this.absences = new Absences(parts, this.holdings);
@@ -109,15 +112,15 @@ export class GroupRoles {
     this.inherited = [];
   }
 
-  /** The memory of the group's parity shards, which are blocks of the pool. */
+  /** The size of the group's parity shards. */
   get parityBytes(): number {
-    return this.parity?.heldBytes ?? 0;
+    return this.parity?.totalBytes ?? 0;
   }
 
   get cleanableParityBytes(): number {
-    if (this.parity === undefined || !this.isInSync) return 0;
+    if (this.parity === undefined || !this.isInSync || !this.deps.memory.countsParity) return 0;
     const tables = this.holdings.flatMap((_, position) => this.state(position)?.store.table ?? []);
-    return cleanableParityBytes(this.parity.heldBytes, tables, this.deps.memory.rules.policy);
+    return cleanableParityBytes(this.parity.totalBytes, tables, this.deps.memory.rules.policy);
   }
 
   get resyncNeed(): ResyncNeed | undefined {
@@ -160,6 +163,7 @@ export class GroupRoles {
 
   /** Recreates a stripe's corrupt parity shard from the local raw segments. The remaining segments are owed. */
   resetShard(number: number): void {
+    this.sums.invalidate();
     this.parity?.reset(number);
     for (let position = 0; position < this.deps.k; position++) {
       const state = this.state(position);

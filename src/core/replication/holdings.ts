@@ -20,11 +20,13 @@ export function stateOf(holding: Holding | undefined): PartitionState | undefine
   return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
 }
 
+/** @param countsParity Whether the size of the parity decides how much memory is used (I212 a). */
 export function countMemory(
   holdings: Holdings,
   parity: ParityShards | undefined,
   retained: RetainedCopy,
   suspects: Iterable<PartitionState | undefined>,
+  countsParity: boolean,
 ): MemorySums {
   let heldBytes = (parity?.overheadBytes ?? 0) + retained.overheadBytes;
   for (const state of suspects)
@@ -50,7 +52,7 @@ export function countMemory(
     deadBytes = Math.max(deadBytes, table.writtenBytes - table.liveBytes);
     // A free number below the highest keeps its stripe until the partition is compacted.
     const spread = parity === undefined ? 1 : Math.max(1, table.numbers.highest / Math.max(1, table.count));
-    writtenBytes = Math.max(writtenBytes, Math.min(parity?.heldBytes ?? Infinity, spread * table.writtenBytes));
+    writtenBytes = Math.max(writtenBytes, Math.min(parity?.totalBytes ?? Infinity, spread * table.writtenBytes));
     if (holding.role === 'primary') {
       heldBytes += holding.primary.frameBytes;
       transientBytes += holding.primary.frameBytes;
@@ -59,6 +61,8 @@ export function countMemory(
       transientBytes += holding.receiver.reservedBytes;
     }
   }
+  // Neither cleaning nor evicting those records would free memory here.
+  if (parity !== undefined && !countsParity) liveBytes = deadBytes = writtenBytes = 0;
   return { heldBytes, reservedBytes, transientBytes, backlogBytes, liveBytes, deadBytes, writtenBytes };
 }
 
@@ -66,7 +70,7 @@ export function countMemory(
 export function resyncNeedOf(
   receivers: Iterable<Receiver>,
   parity: ParityShards | undefined,
-  awaitedBytes: number,
+  missingBytes: number,
 ): ResyncNeed | undefined {
   let longest: { readonly receiver: Receiver; readonly segments: number } | undefined;
   for (const receiver of receivers) {
@@ -75,7 +79,9 @@ export function resyncNeedOf(
     if (missingCount > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
   }
   if (longest === undefined) return undefined;
-  const heldBytes = parity?.heldBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
+  const awaitedBytes = parity?.cache.countedGrowthOf(missingBytes) ?? missingBytes;
+  const heldBytes =
+    parity?.cache.countedPartOf(parity.totalBytes) ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
   return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
 }
 

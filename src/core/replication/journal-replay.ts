@@ -19,6 +19,7 @@ import { freeImage, heldPositions, type ImageHead, nameOf } from './group-image.
 import { type ImageHistory, NO_HISTORY } from './image-history.js';
 import type { LogEntry } from './messages.js';
 import { Notes } from './notes.js';
+import { ShardCache } from './paging/shard-cache.js';
 import { ParityFolds } from './parity-folds.js';
 import { ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
@@ -93,7 +94,8 @@ export class JournalReplay {
     for (const payload of payloads) {
       for (const record of recordsIn(payload)) {
         this.onRecord(file, record);
-        if (++count % RECORDS_PER_STEP === 0) yield;
+        // I211 b: applying entries fills the cache of shards.
+        if (++count % RECORDS_PER_STEP === 0 || this.deps.shards?.isFull === true) yield;
       }
     }
     if (isDamaged) this.onDamaged(file);
@@ -120,7 +122,7 @@ export class JournalReplay {
       // An image that the journal does not name is from a shutdown or from an earlier incarnation.
       const [used, unused] = other === undefined || firstFiles.has(group) ? [image, other] : [other, image];
       images.set(group, used);
-      if (unused !== undefined) freeImage(unused, this.deps.pool);
+      if (unused !== undefined) freeImage(unused);
     }
     return {
       images: [...images.values()],
@@ -185,7 +187,7 @@ export class JournalReplay {
 
   private begin(file: number, image: ReadImage): void {
     const before = this.groups.get(image.group);
-    if (before !== undefined) freeImage(before.finish(undefined), this.deps.pool);
+    if (before !== undefined) freeImage(before.finish(undefined));
     this.groups.set(image.group, new ReplayedGroup(image, this.otherM.get(image.group) ?? this.m, this.deps));
     this.firstFiles.set(image.group, file);
   }
@@ -227,8 +229,9 @@ class ReplayedGroup {
     const k = logStarts.length;
     this.image = image;
     this.failed = deps.failed?.filter(({ group }) => group === image.group) ?? [];
+    const { layout, pool, shards = new ShardCache(pool) } = deps;
     this.parity =
-      shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, deps.layout, deps.pool);
+      shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, layout, shards);
     this.parity?.attach(image.parity, image.partitions);
     for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
       const log = new PartitionLog(appliedIndex, appliedEpoch);

@@ -102,9 +102,9 @@ export class ParityFolds {
     return this.shards.contributions(number).every(({ position }) => shouldDelete(position));
   }
 
-  /** The memory of all shards of the group. */
-  get heldBytes(): number {
-    return this.shards.heldBytes;
+  /** The size of all shards of the group. */
+  get totalBytes(): number {
+    return this.shards.totalBytes;
   }
 
   /** Whether shards are freed when this partition releases its highest segments. */

@@ -8,6 +8,7 @@
  * only a recorded (segment, checksum) is unfolded, and the bytes are verified both times.
  *
  * I111: the change to the shard's bytes may be deferred (deferred-folds.ts). Every other access to them catches up first.
+ * I210: the bytes may be on disk (paging/cached-shard.ts), which only their readers have to wait for.
  *
  * A shard that is corrupt, or contains a segment that cannot be unfolded, is `reset`. It restarts from zeros, and each
  * segment that it recorded is *owed* until it is folded in again (`refold`), released, or given up (`forget`). A shard
@@ -22,30 +23,19 @@ import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import { avalanche, digestTerm, hashBytes } from '../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
-import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
-import { DeferredFolds, type FoldDeferral, type ShardMemory } from './deferred-folds.js';
+import { DeferredFolds, type FoldDeferral } from './deferred-folds.js';
+import { type DetachedShard, type DetachedShards, withoutDamaged } from './detached-shards.js';
 import { DiscardedSegments } from './discard/discarded-segments.js';
 import { type FoldType, paddedTo, type ShardChange } from './fold-job.js';
 import type { DeferredChange } from './fold-queue.js';
 import type { Contribution, SegmentListing } from './messages.js';
 import { type MissingSegment, OwedSegments } from './owed-segments.js';
-
-export interface DetachedShard {
-  readonly number: number;
-  readonly block: Block;
-  readonly contributions: readonly Contribution[];
-}
-
-/** The entire state of one parity position, being written to or read from disk. */
-export interface DetachedShards {
-  readonly shards: readonly DetachedShard[];
-  readonly owed: readonly MissingSegment[];
-}
+import { CachedShard, type ShardOwner } from './paging/cached-shard.js';
+import type { ShardCache } from './paging/shard-cache.js';
 
 /** A parity shard as range reads use it. It is borrowed until the next fold, unfold or task. */
 export interface ParityContent {
-  readonly words: Int32Array;
-  readonly sizeBytes: number;
+  readonly shard: CachedShard;
   readonly positions: PositionSet;
   /** The checksum of each folded segment, by data position. */
   readonly checksums: ReadonlyMap<number, number>;
@@ -53,7 +43,8 @@ export interface ParityContent {
   readonly checksum: number;
 }
 
-interface ParityStripe extends ShardMemory {
+interface ParityStripe {
+  readonly shard: CachedShard;
   /** The checksum of each folded segment, by data position. Never empty. */
   readonly checksums: Map<number, number>;
 }
@@ -62,9 +53,15 @@ interface ParityStripe extends ShardMemory {
 const STRIPE_OBJECT_BYTES = 512;
 const CHANGED = 'the bytes of a segment are those that were sealed';
 
-export class ParityShards {
+export class ParityShards implements ShardOwner {
   /** Called when the shard of a stripe has been created (1) or dropped (-1). */
   onShard: (number: number, change: 1 | -1) => void = () => undefined;
+  /** Called when the stored copy of a shard is unusable. It must reset the shard. */
+  onDamaged: (number: number) => void = (number) => this.reset(number);
+  /** The size of all shards. Read-only for other classes. */
+  totalBytes = 0;
+  /** See `ShardOwner`. */
+  diskBytes = 0;
   /** Read-only for other classes. */
   readonly discarded: DiscardedSegments;
   /**
@@ -76,7 +73,7 @@ export class ParityShards {
   /** The parity index, 0..m-1. */
   readonly parityIndex: number;
   private readonly layout: SegmentLayout;
-  private readonly pool: SlabPool;
+  readonly cache: ShardCache;
   private readonly stripes = new Map<number, ParityStripe>();
   private readonly missing = new OwedSegments();
   private readonly deferred: DeferredFolds;
@@ -84,7 +81,6 @@ export class ParityShards {
   private readonly digests: Int32Array;
   /** Its parts are stripe numbers. */
   lazyCopy: LazyCopy | undefined = undefined;
-  private shardBytes = 0;
   /** The highest stripe number of any shard, or 0 if there are none. */
   private highest = 0;
   /** The stripe whose bytes and record disagree, while a change is in progress. */
@@ -93,14 +89,13 @@ export class ParityShards {
   /**
    * @param parityIndex 0..m-1.
    * @param layout The segment layout of the group's partitions.
-   * @param pool The pool from which shards are allocated.
    * @param deferral Without it, every change runs inline.
    */
   constructor(
     codec: ErasureCodec,
     parityIndex: number,
     layout: SegmentLayout,
-    pool: SlabPool,
+    cache: ShardCache,
     deferral?: FoldDeferral,
   ) {
     assert(parityIndex >= 0 && parityIndex < codec.code.m, 'a parity index is one of the code');
@@ -109,11 +104,10 @@ export class ParityShards {
     this.discarded = new DiscardedSegments(codec.code.k);
     this.parityIndex = parityIndex;
     this.layout = layout;
-    this.pool = pool;
+    this.cache = cache;
     this.deferred = new DeferredFolds({
       codec,
       parityIndex,
-      pool,
       deferral,
       onApplied: (number, corrupt) => this.onApplied(number, corrupt),
     });
@@ -121,7 +115,7 @@ export class ParityShards {
 
   /** The memory of all shards. */
   get heldBytes(): number {
-    return this.shardBytes;
+    return this.totalBytes - this.diskBytes;
   }
 
   /** The memory of the bookkeeping objects, excluding the shards. */
@@ -167,7 +161,7 @@ export class ParityShards {
     assert(this.isEmptyAt(change.position, number), 'a segment is folded into an empty position');
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
     this.record(number, stripe, change.position, change.checksum);
-    this.deferred.add(number, stripe, deferred);
+    this.deferred.add(number, stripe.shard, deferred);
   }
 
   /**
@@ -202,7 +196,7 @@ export class ParityShards {
     this.changing = number;
     this.record(number, stripe, position, undefined);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
-    else this.xorInto(position, segment, stripe.block, 'unfold');
+    else this.xorInto(position, segment, stripe.shard, 'unfold');
     this.changing = undefined;
   }
 
@@ -320,25 +314,43 @@ export class ParityShards {
   }
 
   /**
-   * Returns the shard of stripe `number`, borrowed until the next fold, unfold or task, or undefined if there is none.
+   * Returns the shard of stripe `number`, borrowed until the next fold, unfold or task. It is undefined if there is none,
+   * or if it is not in memory. See `whenWhole`.
    */
   shard(number: number): Uint8Array | undefined {
     this.deferred.catchUp(number);
-    return this.stripes.get(number)?.block.bytes;
+    const shard = this.stripes.get(number)?.shard;
+    return shard?.isWhole === true ? shard.block?.bytes : undefined;
+  }
+
+  /** Returns whether stripe `number` has no shard, or all of it in memory. */
+  isWhole(number: number): boolean {
+    return this.stripes.get(number)?.shard.isWhole !== false;
+  }
+
+  /** Calls `then` in a step in which `isWhole` holds, possibly at once, or with false if the disk does not answer. */
+  whenWhole(number: number, then: (isWhole: boolean) => void): void {
+    const shard = this.stripes.get(number)?.shard;
+    if (shard === undefined || shard.isWhole) return then(true);
+    this.cache.reader.load(shard, (isDecided) => (isDecided ? this.whenWhole(number, then) : then(false)));
+  }
+
+  catchUp(number: number): void {
+    this.deferred.catchUp(number);
   }
 
   contentOf(number: number): ParityContent | undefined {
     this.deferred.catchUp(number);
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return undefined;
-    const { block, checksums } = stripe;
+    const { shard, checksums } = stripe;
     let positions = NO_POSITIONS;
     let checksum = 0;
     checksums.forEach((ofSegment, position) => {
       positions = withPosition(positions, position);
       checksum ^= avalanche(ofSegment ^ avalanche(position + 1));
     });
-    return { words: block.words, sizeBytes: block.bytes.length, positions, checksums, checksum };
+    return { shard, positions, checksums, checksum };
   }
 
   /** Returns the running digest of the folded and the discarded segments, which is comparable with `SegmentTable.sealedDigest`. */
@@ -390,9 +402,8 @@ export class ParityShards {
   /** Returns all shards and owed segments. The shards are borrowed. */
   all(): DetachedShards {
     this.deferred.catchUpAll();
-    const shards = [...this.stripes].map(([number, { block }]) => ({
-      number,
-      block,
+    const shards = [...this.stripes].map(([number, { shard }]) => ({
+      shard,
       contributions: this.contributions(number),
     }));
     return { shards, owed: [...this.owed(), ...this.discarded.all()] };
@@ -402,27 +413,29 @@ export class ParityShards {
   beginCopy(take: (shard: DetachedShard) => void): LazyCopy {
     this.deferred.catchUpAll();
     return new LazyCopy(this, this.highest + 1, (number) => {
-      const block = this.stripes.get(number)?.block;
-      if (block !== undefined) take({ number, block, contributions: this.contributions(number) });
+      const shard = this.stripes.get(number)?.shard;
+      if (shard !== undefined) take({ shard, contributions: this.contributions(number) });
     });
   }
 
   /** Hands over all shards and owed segments, including ownership of their memory. */
   detach(): DetachedShards {
     const all = this.all();
+    for (const { shard } of all.shards) shard.owner = undefined;
     this.stripes.clear();
     this.digests.fill(0);
     this.missing.clear();
     this.discarded.clear();
-    this.shardBytes = this.highest = 0;
+    this.totalBytes = this.diskBytes = this.highest = 0;
     return all;
   }
 
   /** Reverses `detach`. This instance must be empty. Owed segments that are empty in `partitions` count as discarded. */
-  attach({ shards, owed }: DetachedShards, partitions: readonly { position: number; store: PartitionStore }[]): void {
-    for (const { number, block, contributions } of shards) {
-      const stripe = this.putStripe(number, block);
-      for (const each of contributions) this.record(number, stripe, each.position, each.checksum);
+  attach(detached: DetachedShards, partitions: readonly { position: number; store: PartitionStore }[]): void {
+    const { shards, owed } = withoutDamaged(detached);
+    for (const { shard, contributions } of shards) {
+      const stripe = this.putStripe(shard);
+      for (const each of contributions) this.record(shard.number, stripe, each.position, each.checksum);
     }
     for (const { position, number, checksum } of owed) {
       const table = partitions.find((each) => each.position === position)?.store.table;
@@ -458,7 +471,7 @@ export class ParityShards {
     this.changing = number;
     this.lazyCopy?.before(number);
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
-    this.xorInto(position, segment, stripe.block);
+    this.xorInto(position, segment, stripe.shard);
     this.record(number, stripe, position, checksum);
     this.changing = undefined;
   }
@@ -473,9 +486,10 @@ export class ParityShards {
   }
 
   /** Folds the segment in or out, which is the same operation. */
-  private xorInto(position: number, segment: Uint8Array, shard: Block, type: FoldType = 'fold'): void {
-    shard.loan?.detach();
-    this.deferred.runInline(type, () => this.codec.fold(position, segment, this.parityIndex, shard.bytes));
+  private xorInto(position: number, segment: Uint8Array, shard: CachedShard, type: FoldType = 'fold'): void {
+    const block = shard.change();
+    block.loan?.detach();
+    this.deferred.runInline(type, () => this.codec.fold(position, segment, this.parityIndex, block.bytes));
   }
 
   private tryUnfoldLater(position: number, number: number, segment: Uint8Array, checksum: number): boolean {
@@ -484,7 +498,7 @@ export class ParityShards {
     if (stripe?.checksums.get(position) !== checksum || stripe.checksums.size === 1) return false;
     if (this.deferred.hasPosition(number, position) || !this.requestDeferral(number)) return false;
     this.record(number, stripe, position, undefined);
-    this.deferred.addUnfold(number, stripe, position, segment, checksum);
+    this.deferred.addUnfold(number, stripe.shard, position, segment, checksum);
     return true;
   }
 
@@ -502,25 +516,27 @@ export class ParityShards {
   }
 
   private addStripe(number: number): ParityStripe {
-    const block = this.pool.allocate(this.layout.sizeBytes(number));
-    clearBlock(block);
-    return this.putStripe(number, block);
+    const noParts = { block: undefined, stored: undefined };
+    return this.putStripe(new CachedShard(this.cache, number, this.layout.sizeBytes(number), noParts));
   }
 
-  private putStripe(number: number, block: Block): ParityStripe {
-    const stripe = { block, checksums: new Map<number, number>() };
+  private putStripe(shard: CachedShard): ParityStripe {
+    const { number, sizeBytes } = shard;
+    const stripe = { shard, checksums: new Map<number, number>() };
     this.stripes.set(number, stripe);
-    this.shardBytes += block.bytes.length;
+    shard.owner = this;
+    this.totalBytes += sizeBytes;
+    if (shard.block === undefined) this.diskBytes += sizeBytes;
     this.highest = Math.max(this.highest, number);
     this.onShard(number, 1);
     return stripe;
   }
 
-  private dropStripe(number: number, { block, checksums }: ParityStripe): void {
+  private dropStripe(number: number, { shard, checksums }: ParityStripe): void {
     this.lazyCopy?.before(number);
     this.deferred.abandon(number);
-    this.shardBytes -= block.bytes.length;
-    this.pool.free(block);
+    this.totalBytes -= shard.sizeBytes;
+    shard.free();
     this.stripes.delete(number);
     this.deadSince.delete(number);
     for (const [position, checksum] of checksums) this.digests[position]! ^= digestTerm(number, checksum);

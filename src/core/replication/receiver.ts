@@ -267,7 +267,7 @@ export class Receiver {
     const coldestAt = this.stream.state?.store.table.coldest?.rank ?? Infinity;
     return folds === undefined
       ? memory.pressure
-      : memory.help.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
+      : memory.help.pressureFor(folds.totalBytes, folds.isInHighest, coldestAt);
   }
 }
 

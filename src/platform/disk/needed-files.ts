@@ -60,6 +60,12 @@ export class NeededFiles {
     file.newest = { offset, bytes: Buffer.from(frame.subarray(0, SAMPLE_BYTES)) };
   }
 
+  /** Notes the size of a file that is written in place. */
+  onGrown(path: string, bytes: number): void {
+    const file = this.files.get(path);
+    if (file !== undefined) file.minBytes = bytes;
+  }
+
   /** Call it before the file is removed. */
   delete(path: string): void {
     this.files.delete(path);

@@ -2,7 +2,7 @@
  * Keeps the files that a node found in `values/` until it is known that the cluster can do without them (docs/operations/persistence.md).
  *
  * At start the files get second names under `set-aside/pending-*`. These are hard links, so they cost no time, and no space until
- * the node deletes or replaces the original. Images and old journal files are never changed in place.
+ * the node deletes or replaces the original. No file is changed in place while it has a second name.
  */
 import { constants } from 'node:fs';
 import { copyFile, link, mkdir, rename, rm, rmdir } from 'node:fs/promises';

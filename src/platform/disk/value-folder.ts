@@ -1,10 +1,10 @@
 /**
  * This module manages the directory in which an ecc-mode node stores its values: an image of each group
- * (codecs/image-codec.ts) and the journal files (codecs/journal-codec.ts), readable only by their owner. An
- * image gets its final name only once it is complete and flushed, so an interrupted shutdown leaves the groups that
+ * (codecs/image-codec.ts), the journal files (codecs/journal-codec.ts) and the parity files (shard-files.ts), readable only
+ * by their owner. An image gets its final name only once it is complete and flushed, so an interrupted shutdown leaves the groups that
  * were finished.
  */
-import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
+import { closeSync, constants, fdatasync, fstatSync, openSync, readSync } from 'node:fs';
 import { mkdir, open, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
@@ -16,10 +16,12 @@ import { setBytes } from '../../base/bytes.js';
 import { detach } from '../../base/scheduling/detach.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { dropCache } from './drop-cache.js';
+import { isMediaError, writeAll } from './file-io.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
 import { NeededFiles } from './needed-files.js';
 import { pageCacheIdOf } from './page-cache-id.js';
+import { ShardFiles } from './shard-files.js';
 import { SpaceGuard } from './space-guard.js';
 
 const TEMP_SUFFIX = 'unfinished';
@@ -60,6 +62,7 @@ type QueueId = number | 'journal' | 'flush';
 export class ValueFolder implements ValueDisk {
   readonly path: string;
   readonly guard: SpaceGuard;
+  readonly shards: ShardFiles;
   /** It is empty until `identify` has found the data directory. */
   cacheId = '';
   /** The last operation queued for the journal, for its flushes and for each group's image. */
@@ -84,8 +87,10 @@ export class ValueFolder implements ValueDisk {
     this.path = join(dataDir, 'values');
     this.guard = new SpaceGuard(dataDir, () => ({
       bytes: this.ownBytes,
-      imageBytes: this.needed.bytesOf(join(this.path, 'group-')),
+      imageBytes: this.needed.bytesOf(join(this.path, 'group-')) + this.needed.bytesOf(join(this.path, 'parity-')),
     }));
+    const { path, needed, guard, pause } = this;
+    this.shards = new ShardFiles({ path, needed, guard, pause, make: () => this.make(), barrier: () => this.barrier });
   }
 
   get ownBytes(): number {
@@ -111,11 +116,17 @@ export class ValueFolder implements ValueDisk {
     return this.numbersOf('journal');
   }
 
-  /** Returns the paths of all images and journal files. */
+  /** Returns the numbers of the parity files in ascending order. */
+  parityFiles(): Promise<readonly number[]> {
+    return this.numbersOf('parity');
+  }
+
+  /** Returns the paths of all images, journal files and parity files. */
   async files(): Promise<readonly string[]> {
     return [
       ...(await this.groups()).map((group) => this.imagePath(group)),
       ...(await this.journalFiles()).map((number) => this.journalPath(number)),
+      ...(await this.parityFiles()).map((number) => this.shards.pathOf(number)),
     ];
   }
 
@@ -125,8 +136,15 @@ export class ValueFolder implements ValueDisk {
     detach(this.barrier, () => undefined); // The operations that wait for it report the error.
   }
 
-  /** @param decode A generator that yields wherever other work may run. */
-  async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
+  /**
+   * @param decode A generator that yields wherever other work may run.
+   * @param backpressure Returns what to await before the next step, if anything.
+   */
+  async read<Result>(
+    path: string,
+    decode: (source: ImageSource) => Generator<void, Result>,
+    backpressure?: () => Promise<void> | undefined,
+  ): Promise<Result> {
     const fd = openSync(path, 'r');
     try {
       this.needed.addFinished(path, fstatSync(fd, { bigint: true }));
@@ -137,6 +155,7 @@ export class ValueFolder implements ValueDisk {
         const step = steps.next();
         if (step.done === true) return step.value;
         if (count % STEPS_PER_ITERATION === 0) await nextIteration();
+        for (let wait = backpressure?.(); wait !== undefined; wait = backpressure?.()) await wait;
       }
     } finally {
       closeSync(fd);
@@ -198,6 +217,8 @@ export class ValueFolder implements ValueDisk {
 
   /** Returns the files that are no longer as this process left them. A lost one is returned only once. Never rejects. */
   async checkFiles(): Promise<readonly FileFault[]> {
+    // A file that is wrongly taken for shared only takes no writes, and the barrier's error is reported elsewhere.
+    detach(this.shards.checkShared(), () => undefined);
     const faults = await this.needed.check();
     for (const { path } of faults.filter(({ isLost }) => isLost)) {
       this.needed.delete(path);
@@ -258,6 +279,8 @@ export class ValueFolder implements ValueDisk {
       this.unfinished.delete(group);
       await removeGradually(this.imagePath(group), this.pause);
       await removeGradually(this.tempPath(group));
+      // A power failure must not bring back an image whose slots have been used again (I211 a).
+      await this.syncIfPresent();
     });
   }
 
@@ -268,7 +291,7 @@ export class ValueFolder implements ValueDisk {
   /** Closes the directory once all requested operations have settled. */
   async close(): Promise<void> {
     await Promise.all(this.queues.values());
-    await this.closeJournal();
+    await Promise.all([this.closeJournal(), this.shards.close()]);
   }
 
   /** Writes and removes a small file. It rejects if the directory is read-only, inaccessible or over its quota. */
@@ -385,19 +408,6 @@ function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   yield batch.subarray(0, length);
 }
 
-/** A promisified `write`. It is cheaper than the FileHandle method, which matters at a thousand flushes per second. */
-const writeTo = promisify(write);
-
-/**
- * Writes all bytes. A disk that fills up accepts a partial write, and reports the error only when the rest is written.
- */
-async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
-  if (bytes.length === 0) await nextIteration();
-  for (let done = 0; done < bytes.length;) {
-    done += (await writeTo(file.fd, bytes, done, bytes.length - done, offset + done)).bytesWritten;
-  }
-}
-
 class FileSource implements ImageSource {
   private readonly fd: number;
   private readonly size: number;
@@ -428,9 +438,4 @@ class FileSource implements ImageSource {
       throw error;
     }
   }
-}
-
-/** Whether a read failed because of what is stored there: a bad sector, or a wrong checksum of the file system. */
-export function isMediaError(error: unknown): boolean {
-  return hasCode(error, 'EIO') || hasCode(error, 'EBADMSG');
 }

@@ -1,10 +1,12 @@
 /** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
 import type { PublishedLease } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
+import { PAGING_RULES, type PagingRules } from '../../../src/core/replication/paging/shard-cache.js';
+import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from '../../../src/actors/ecc/ports.js';
-import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import { RestoredImages, type RestoredImagesListener } from '../../../src/actors/ecc/restored-images.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
@@ -71,12 +73,14 @@ export class VirtualNode {
         task,
       ),
     );
-    const restoredImages = new RestoredImages(this.self, {
+    const listener: RestoredImagesListener = {
       onObsolete: (group) => values.images.delete(group),
       onIrreplaceable: (reason) => this.quarantined.push(reason),
-    });
+    };
+    const restoredImages = new RestoredImages(this.self, listener, new SlabPool(), nodes.paging);
+    const { pool, shards } = restoredImages;
     const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
-    const { images, journal } = values.read({ pool: restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
+    const { images, journal } = values.read({ pool, shards, layout: STANDARD_LAYOUT, codecOf });
     for (const image of images) restoredImages.add(image);
     this.saved = restoredImages.incarnations;
     this.side = new ShardStore({
@@ -123,6 +127,7 @@ export class VirtualNode {
       ...nodes.depsOf(number),
     });
     if (journal !== undefined) this.side.checkpoints?.continueFrom(journal);
+    if (shards.slots.hasFiles) this.side.checkpoints?.pager.resume();
     this.side.checkpoints?.open();
   }
 }
@@ -138,6 +143,7 @@ export class VirtualNodes {
   flushedBytesPerMs = Infinity;
   readonly diskRules = { ...DISK_RULES, preallocatedBytes: 0 };
   clusterVersion = NEWEST_CLUSTER_VERSION;
+  readonly paging: PagingRules;
   readonly nodes: VirtualNode[];
   /** How many messages of each type were sent. */
   readonly sent = new Map<DataMessage['type'], number>();
@@ -155,7 +161,9 @@ export class VirtualNodes {
     count: number,
     rules: (number: number) => MemoryRules = () => NO_LIMIT,
     depsOf: VirtualNodes['depsOf'] = () => ({}),
+    paging = PAGING_RULES,
   ) {
+    this.paging = paging;
     this.rules = rules;
     this.depsOf = depsOf;
     this.nodes = Array.from({ length: count }, (_, i) => new VirtualNode(this, i + 1, rules(i + 1)));
@@ -209,6 +217,7 @@ export class VirtualNodes {
     const dead = this.node(number);
     dead.isUp = false;
     dead.side.stop();
+    dead.side.checkpoints?.pager.stop();
     for (const { side, isUp } of this.nodes) {
       if (!isUp) continue;
       side.onDisconnected(dead.self);

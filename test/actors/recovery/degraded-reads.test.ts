@@ -1,6 +1,7 @@
 /** Tests segment rebuilds on an acting primary with RS(2,2). The other nodes of its group are fakes. */
 import { RebuildScheduler } from '../../../src/actors/recovery/rebuild-scheduler.js';
 import { Notes } from '../../../src/core/replication/notes.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { withNewestFormats } from '../../support/newest-formats.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -58,7 +59,7 @@ beforeEach(() => {
   buffers = new ShardBuffers();
   stores = [0, 1].map((position) => filled(position));
   const pool = new SlabPool();
-  parities = [0, 1].map((index) => new ParityShards(codec, index, STANDARD_LAYOUT, pool));
+  parities = [0, 1].map((index) => new ParityShards(codec, index, STANDARD_LAYOUT, new ShardCache(pool)));
   stores.forEach((store, position) => {
     for (const segment of store.partition.table.all()) {
       const bytes = segment.bytes.slice(0, segment.length);

@@ -7,6 +7,7 @@ import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
 import { runFolds } from '../../../src/core/replication/fold-job.js';
 import { FoldQueue, type FoldRules } from '../../../src/core/replication/fold-queue.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
@@ -45,7 +46,7 @@ class Holder {
           tasks.add(() => onDone(this.isWorkerDead ? new Error('dead') : jobs.map((job) => runFolds(codec, job)))),
       },
     });
-    this.shards = new ParityShards(codec, 1, STANDARD_LAYOUT, memory.pool, {
+    this.shards = new ParityShards(codec, 1, STANDARD_LAYOUT, new ShardCache(memory.pool), {
       queue: this.queue,
       onApplied: () => undefined,
     });
@@ -75,7 +76,7 @@ describe('deferred folds', () => {
   it('give the same shards as inline ones, within their limit, whenever the worker finishes or dies', () => {
     const [prng, holder] = [new Prng(1), new Holder()];
     const { shards, memory, queue } = holder;
-    const model = new ParityShards(codec, 1, STANDARD_LAYOUT, new SlabPool());
+    const model = new ParityShards(codec, 1, STANDARD_LAYOUT, new ShardCache(new SlabPool()));
     const folded = new Map<number, Uint8Array>();
     for (let i = 0; i < 3_000; i++) {
       const [position, number] = [prng.below(3), prng.between(1, 4)];

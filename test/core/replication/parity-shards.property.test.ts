@@ -8,6 +8,7 @@ import { bytesEqual } from '../../../src/base/bytes.js';
 import { erasureCode, setOf } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
@@ -21,7 +22,7 @@ class ParityHolder {
   readonly stores: PartitionStore[];
 
   constructor(codec: ErasureCodec, parityIndex: number) {
-    this.shards = new ParityShards(codec, parityIndex, SMALL_LAYOUT, new SlabPool());
+    this.shards = new ParityShards(codec, parityIndex, SMALL_LAYOUT, new ShardCache(new SlabPool()));
     this.stores = Array.from({ length: codec.code.k }, () => emptyPartition());
   }
 

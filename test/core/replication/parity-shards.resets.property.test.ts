@@ -8,6 +8,7 @@ import { bytesEqual } from '../../../src/base/bytes.js';
 import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
@@ -94,7 +95,7 @@ it('encodes exactly the recorded contributions, and marks the rest as missing', 
   fc.assert(
     fc.property(fc.array(step, { minLength: 30, maxLength: 90 }), (steps) => {
       const pool = new SlabPool();
-      const shards = new ParityShards(codec, PARITY_INDEX, SMALL_LAYOUT, pool);
+      const shards = new ParityShards(codec, PARITY_INDEX, SMALL_LAYOUT, new ShardCache(pool));
       const plain = new ModelShards();
       for (const { kind, position, number, version } of steps) {
         const entry = plain.at(position, number);

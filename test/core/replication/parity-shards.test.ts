@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
@@ -19,7 +20,7 @@ describe('parity shards', () => {
   let shards: ParityShards;
   beforeEach(() => {
     pool = new SlabPool();
-    shards = new ParityShards(codec, 1, SMALL_LAYOUT, pool);
+    shards = new ParityShards(codec, 1, SMALL_LAYOUT, new ShardCache(pool));
   });
 
   it('equal the encoding of the segments, at any length and alignment', () => {

@@ -4,6 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { ParityFolds } from '../../../src/core/replication/parity-folds.js';
 import { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import { applierTo } from '../../../src/core/replication/partition-state.js';
@@ -38,7 +39,7 @@ class Partition {
   private readonly recorded: ReturnType<typeof recordedStore>;
   private readonly dataHolder = emptyPartition();
   private readonly parityHolder = emptyPartition();
-  private readonly shards = new ParityShards(CODEC, PARITY_INDEX, SMALL_LAYOUT, this.parityHolder.pool);
+  private readonly shards = new ParityShards(CODEC, PARITY_INDEX, SMALL_LAYOUT, new ShardCache(this.parityHolder.pool));
   private readonly model = new Map<number, Stored>();
   private readonly evicts: boolean;
   private run: { readonly run: ReturnType<SegmentStore['beginRun']>; pieces: number } | undefined;

@@ -3,6 +3,8 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { EMPTY_HEADER } from '../../../src/core/replication/codecs/entry-codec.js';
 import { type JournalRecord, writeRecord } from '../../../src/core/replication/codecs/journal-codec.js';
 import type { GroupImage } from '../../../src/core/replication/group-image.js';
+import { CachedShard } from '../../../src/core/replication/paging/cached-shard.js';
+import { ShardCache } from '../../../src/core/replication/paging/shard-cache.js';
 import { SegmentCandidates } from '../../../src/core/replication/resync/segment-candidates.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { incarnationOf } from '../cluster/some-maps.js';
@@ -22,6 +24,7 @@ export function someImage(): GroupImage {
   for (const segment of partition.table.all()) retained.keep(segment);
   const block = partition.pool.allocate(SMALL_LAYOUT.sizeBytes(1));
   block.bytes.fill(7);
+  const shard = new CachedShard(new ShardCache(partition.pool), 1, block.bytes.length, { block, stored: undefined });
   const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];
   return {
     clusterId: CLUSTER,
@@ -34,7 +37,7 @@ export function someImage(): GroupImage {
     incarnations: [incarnationOf(1).incarnation, incarnationOf(1, 2).incarnation],
     partitions: [{ position: 1, store: partition, appliedIndex: 200, appliedEpoch: 3, header: EMPTY_HEADER, entries }],
     parity: {
-      shards: [{ number: 1, block, contributions: [{ position: 0, checksum: -5 }] }],
+      shards: [{ shard, contributions: [{ position: 0, checksum: -5 }] }],
       owed: [{ position: 1, number: 2, checksum: 9 }],
     },
     retained,

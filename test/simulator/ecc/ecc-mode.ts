@@ -238,7 +238,9 @@ export class EccMode implements SimMode, EccCluster {
           this.reportedLimits
             .of(host, this.nowMs)
             .map((limit) => Math.max(1, usableBytesWith(ecc.layout)(limit, change.before, { data: 0, parity: 0 })));
-        if (ecc.positionLoads.times === 1) checkMove(change, { zones: ecc.zones, sizesOf, machineOf, isRemoved, fail });
+        const dataFactors = this.reportedLimits.dataFactors(this.nowMs);
+        if (ecc.positionLoads.times === 1)
+          checkMove(change, { zones: ecc.zones, sizesOf, dataFactors, machineOf, isRemoved, fail });
         this.leases.onMapChange(change);
         this.migrations.onMapChange(change);
         this.absences.onMapChange(change);
@@ -546,6 +548,8 @@ export class EccMode implements SimMode, EccCluster {
       'fast reads compared with the slow path': this.paths.fastReads,
       'requests compared with the Map store': this.paths.steps,
       'segments sealed': this.sealed.count,
+      'batches of parity written back': this.folders.parityCounts.writes,
+      'reads of parity files': this.folders.parityCounts.reads,
       'parity shards computed anew': this.parity.checked,
       'stripes checked while their parity shards disagreed': this.stripes.disagreements,
       'flipped bits mended': this.flips.repaired,

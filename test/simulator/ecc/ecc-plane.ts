@@ -146,11 +146,21 @@ export class EccSimPlane implements SimPlane {
     this.shutdownImages = restoredImages.incarnations
       .filter(({ isJournaled }) => !isJournaled)
       .map(({ group }) => group);
-    this.proc = new EccProcess({ host, self, thread, restoredImages, newestMap, readLease: leaseReader(memory) });
+    const parityFiles = values.shards;
+    this.proc = new EccProcess({
+      host,
+      self,
+      thread,
+      restoredImages,
+      parityFiles,
+      newestMap,
+      readLease: leaseReader(memory),
+    });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
       // A dead process does nothing more.
       this.checkpoints.stop();
+      this.checkpoints.pager.stop();
       folders.crash(disk, values, this.losesPower ?? prng.chance(1, 2));
     };
     const buffers = new PoisoningBufferPool();
@@ -205,7 +215,13 @@ export class EccSimPlane implements SimPlane {
       submit: (requests, onHandled) => deps.submit(requests, onHandled),
       report: ({ loads, ...report }) => {
         shared.limits.record(host, report.limitBytes ?? Infinity, world.time.nowMs);
-        const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.positionLoads.times }));
+        shared.limits.recordParity(host, report.parityDisk !== undefined, world.time.nowMs);
+        const { times } = ecc.positionLoads;
+        const heavy = loads.map((load) => ({
+          ...load,
+          bytes: load.bytes * times,
+          diskBytes: load.diskBytes && load.diskBytes * times,
+        }));
         deps.sendToControl((control) => control.report({ ...report, loads: heavy }));
       },
       onSnapshotWritten: (written) => deps.sendToControl((control) => control.snapshotWritten(written)),
@@ -237,6 +253,7 @@ export class EccSimPlane implements SimPlane {
     this.checkpoints = this.side.checkpoints;
     values.onRemovingJournal = (file) => checkTrimming(world, host, this.checkpoints, file);
     if (journal !== undefined) this.checkpoints.continueFrom(journal);
+    if (restoredImages.shards.slots.hasFiles) this.checkpoints.pager.resume();
     const { trainer } = this.side.compression;
     if (trainer !== undefined)
       trainer.peers = new SimTrainingPeers(world, { host, thread }, () => this.side.currentView);

@@ -18,6 +18,7 @@ import type { FoldQueue } from '../../../src/core/replication/fold-queue.js';
 import type { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import type { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
+import type { MemoryShardDisk } from '../../support/memory-shard-disk.js';
 import type { SimThread } from '../thread.js';
 
 export interface EccProcessDeps {
@@ -25,6 +26,7 @@ export interface EccProcessDeps {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly restoredImages: RestoredImages;
+  readonly parityFiles: MemoryShardDisk;
   /** The newest map that is committed anywhere. */
   readonly newestMap: () => ClusterMap;
   /** The newest grant, as it is published. */
@@ -36,6 +38,7 @@ export class EccProcess {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly restoredImages: RestoredImages;
+  readonly parityFiles: MemoryShardDisk;
   /** The replicas by group, except those that a reshape has dropped. */
   readonly replicas = new Map<number, GroupReplica>();
   readonly foldQueues = new Set<FoldQueue>();
@@ -50,7 +53,8 @@ export class EccProcess {
   /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
   private readonly seen: (PartitionView | undefined)[] = [];
 
-  constructor({ host, self, thread, restoredImages, newestMap, readLease }: EccProcessDeps) {
+  constructor({ host, self, thread, restoredImages, parityFiles, newestMap, readLease }: EccProcessDeps) {
+    this.parityFiles = parityFiles;
     this.newestMap = newestMap;
     this.restoredImages = restoredImages;
     this.host = host;
@@ -126,6 +130,12 @@ export class EccProcess {
       }
     }
     return found;
+  }
+
+  /** Returns the bytes of a parity shard, wherever they are. */
+  shardOf(group: number, number: number): Uint8Array | undefined {
+    const content = this.replicas.get(group)?.parity?.contentOf(number);
+    return content && this.parityFiles.contentOf(content.shard);
   }
 
   /** Parity shards that it holds. */

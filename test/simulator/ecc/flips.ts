@@ -74,7 +74,7 @@ export class Flips {
   /** Forgets the flips in shards that no longer exist. */
   pruneRemoved(parity: ParityShards): void {
     for (const flip of this.flips) {
-      if (flip.parity === parity && parity.shard(flip.number) === undefined) this.flips.delete(flip);
+      if (flip.parity === parity && parity.contentOf(flip.number) === undefined) this.flips.delete(flip);
     }
   }
 

@@ -4,7 +4,7 @@
  * faults takes away anything that a group depends on.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
-import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import { RestoredImages, type RestoredImagesListener } from '../../../src/actors/ecc/restored-images.js';
 import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { formerMember, type Group, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
@@ -15,6 +15,7 @@ import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { fileOf } from '../../support/images.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
+import { isIntactIn } from '../../support/memory-shard-disk.js';
 import type { SimDisk } from '../disk.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
@@ -44,6 +45,7 @@ export interface OpenValueDir {
 export class ValueDirs {
   /** A scenario that inspects a shutdown image turns off the random faults of stops. */
   hasFaultyStops = true;
+  readonly parityCounts = { reads: 0, writes: 0 };
   private readonly world: World;
   private readonly ecc: EccParameters;
   private readonly prng: Prng;
@@ -89,17 +91,28 @@ export class ValueDirs {
     const { files } = this.of(machine);
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
-    const disk = new MemoryDisk(files, (task, flushedBytes) => {
+    const { paging, parityDelayMs = 0, failedReadOneIn } = this.ecc.journals ?? {};
+    const disk = new MemoryDisk(files, (task, flushedBytes, isParity) => {
       const ms = machine.flushDelayMs + (maxMs * prng.between(1, 100)) / 100;
-      thread.after(flushedBytes === undefined ? ms * WRITE_SHARE : ms, task);
+      if (isParity) this.parityCounts[flushedBytes === undefined ? 'reads' : 'writes']++;
+      const extraMs = isParity ? (parityDelayMs * prng.between(1, 100)) / 100 : 0;
+      thread.after((flushedBytes === undefined ? ms * WRITE_SHARE : ms) + extraMs, task);
     });
-    const restoredImages = new RestoredImages(self, {
+    if (failedReadOneIn !== undefined)
+      disk.shards.faultOf = () =>
+        this.world.time.nowMs < this.world.parameters.safetyMs && prng.chance(1, failedReadOneIn)
+          ? new Error('ENOMEM: not enough memory')
+          : undefined;
+    const listener: RestoredImagesListener = {
       onObsolete: (group) => {
-        if (this.prng.chance(1, 2)) files.images.delete(group);
+        if (!this.prng.chance(1, 2)) return;
+        files.images.delete(group);
+        restoredImages.shards.slots.replaceImage(group, [])();
       },
       onIrreplaceable: () => undefined,
-    });
-    const { images, journal } = files.read(this.replayDeps(restoredImages.pool));
+    };
+    const restoredImages = new RestoredImages(self, listener, new SlabPool(), paging);
+    const { images, journal } = files.read({ ...this.replayDeps(restoredImages.pool), shards: restoredImages.shards });
     for (const image of images) restoredImages.add(image);
     return { restoredImages, journal, disk };
   }
@@ -160,6 +173,11 @@ export class ValueDirs {
     this.check(folder);
   }
 
+  /** Allows a scenario to damage the parity files of that node. */
+  expectDamage(machine: SimDisk): void {
+    this.of(machine).isDamaged = true;
+  }
+
   wipe(machine: SimDisk): void {
     const folder = this.of(machine);
     folder.files = new ValueFiles();
@@ -170,6 +188,12 @@ export class ValueDirs {
     const { images, damagedFiles } = folder.files.read(this.replayDeps(new SlabPool()));
     if (damagedFiles.length > 0 && folder.isDamaged !== true)
       this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
+    for (const { group, parity, damaged } of folder.isDamaged === true ? [] : images) {
+      const copies = parity.shards.flatMap(({ shard }) => shard.stored ?? []);
+      if (copies.length > 0) this.world.reach.count('images that refer to parity files');
+      if (damaged > 0 || !copies.every((copy) => isIntactIn(folder.files.parity, copy)))
+        this.world.invariants.fail('I211: the slots of an image stay as they are', `group ${group}`);
+    }
     folder.left = new Map(images.map((image) => [image.group, image]));
   }
 

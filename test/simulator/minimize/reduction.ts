@@ -2,7 +2,7 @@
  * Describes what is omitted from a run, as a few plain values that together with the seed determine the shortened run.
  * They are printed after minimization (minimize.ts) and accepted by `npm run simulate -- --cut`.
  */
-import { defaultCode } from '../../../src/core/cluster/code-layout.js';
+import { widestCode } from '../../../src/core/cluster/code-layout.js';
 import type { Parameters } from '../scenario/parameters.js';
 
 export interface Reduction {
@@ -55,7 +55,7 @@ export function applyReduction(parameters: Parameters, cut: Reduction): Paramete
         ? { ...network, lossPerMille: 0, duplicatePerMille: 0, stragglePerMille: 0, callLossPerMille: 0 }
         : network,
     ecc:
-      ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes), joiners: undefined },
+      ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: widestCode(nodes), joiners: undefined },
   };
 }
 

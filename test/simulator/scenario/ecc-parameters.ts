@@ -1,10 +1,11 @@
 /** Draws the parameters that ecc mode adds to the common ones: erasure codes, leases, segment sizes and data links. */
 import { LIMITS } from '../../../src/base/limits.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
-import { checkCode, defaultCode, type Code } from '../../../src/core/cluster/code-layout.js';
+import { checkCode, widestCode, type Code } from '../../../src/core/cluster/code-layout.js';
 import type { EccTimings } from '../../../src/core/cluster/leases/ecc-timings.js';
 import { type Persist, PERSISTS } from '../../../src/core/cluster/membership/members.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import type { PagingRules } from '../../../src/core/replication/paging/shard-cache.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
@@ -49,6 +50,12 @@ export interface JournalParameters {
   readonly flushIntervalMs: number;
   readonly maxFlushMs: number;
   readonly fileBytes: number;
+  /** By default the cache is that of a real node, and holds all parity of a run. */
+  readonly paging?: PagingRules | undefined;
+  /** How much slower than the journal the parity files are. */
+  readonly parityDelayMs?: number;
+  /** One in this many reads of parity fails, in a way that says nothing about the slot. */
+  readonly failedReadOneIn?: number | undefined;
 }
 
 export interface EccParameters {
@@ -262,6 +269,15 @@ function drawJournals(draw: Draw, faultFreeMs: number, stopsAll: boolean): Journ
     flushIntervalMs: draw.one('second of a journal', 20, 100, 300),
     maxFlushMs: draw.one('flush of a journal', 0.5, 3, 15),
     fileBytes: draw.one('file of a journal', 4_000, 40_000, 400_000),
+    paging: draw.percent('parity on disk', 75)
+      ? {
+          cacheBytes: draw.one('cache of parity', 8, 8, 32, 128) * KIB,
+          minShardBytes: 4 * KIB,
+          slotsPerFile: draw.one('slots of a parity file', 2, 8, 1_024),
+        }
+      : undefined,
+    parityDelayMs: draw.one('delay of parity files', 0, 0, 2, 40),
+    failedReadOneIn: draw.one('failed reads of parity', undefined, undefined, 20),
   };
 }
 
@@ -345,7 +361,7 @@ export function keyNamesIn(chosen: number, { k }: Code, groups: number, count: n
 
 /** Draws the default code, or any other with k <= n < 2k. */
 function drawCode(draw: Draw, nodes: number): Code {
-  if (draw.percent('usual code', 67)) return defaultCode(nodes);
+  if (draw.percent('usual code', 67)) return widestCode(nodes);
   // Without parity no failure is tolerated, so few are injected.
   return draw.one('code', ...codesFor(nodes, nodes > 2 && draw.percent('parity', 90) ? 1 : 0));
 }

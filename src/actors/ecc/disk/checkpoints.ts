@@ -28,6 +28,7 @@ import { DiskWatch } from './disk-watch.js';
 import { firstNeededFile, JournalRoom } from './journal-room.js';
 import { type FlushMode, Journal } from './journal.js';
 import { PersistedGroup, type NextImage } from './persisted-group.js';
+import { type ParityPlace, ShardPager, type ShardPagerDeps } from './shard-pager.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /**
@@ -49,10 +50,11 @@ export interface DiskDeps {
   limitsData?(): boolean;
 }
 
-export interface CheckpointsDeps extends DiskDeps {
+export interface CheckpointsDeps extends DiskDeps, Pick<ShardPagerDeps, 'cache' | 'hasFreeMemory'> {
   readonly self: GroupMember;
   readonly m: number;
   readonly scheduler: Scheduler;
+  readonly pagerScheduler: Scheduler;
   readonly logger: Logger;
   readonly buffers: BufferPool;
   /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
@@ -68,6 +70,10 @@ export interface CheckpointsDeps extends DiskDeps {
   heldBytes(): number;
   /** Returns about the size of that group's image. */
   bytesOf(group: number): number;
+  /** See `JournalRoomDeps`. */
+  storedBytesOf(group: number): number;
+  /** Called when a shard has been reset, and its segments are owed. */
+  onShardDamaged(): void;
   replica(group: number): Pick<Replica, 'liveHoldings' | 'state' | 'isInSync'> | undefined;
   /** Called when something has happened that the group may be waiting for. */
   onProgress(group: number): void;
@@ -78,6 +84,7 @@ export interface CheckpointsDeps extends DiskDeps {
 export class Checkpoints {
   /** Whether the journal has room for writes. Read-only for other classes. */
   room: DiskRoom = 'ample';
+  readonly pager: ShardPager;
   private readonly deps: CheckpointsDeps;
   private readonly groups = new Map<number, PersistedGroup>();
   private readonly watch: DiskWatch;
@@ -101,11 +108,28 @@ export class Checkpoints {
     this.deps = deps;
     this.watch = new DiskWatch(deps);
     this.space = new JournalRoom(deps);
+    this.pager = new ShardPager({
+      ...deps,
+      disk: deps.disk.shards,
+      scheduler: deps.pagerScheduler,
+      onRoomChanged: () => this.updateRoom(),
+      onFailing: () => this.renewParityImages(),
+      onDamaged: () => {
+        this.renewParityImages();
+        deps.onShardDamaged();
+      },
+    });
   }
 
   /** The reason why the disk lacks data that it should have, or undefined while it works. */
   get failure(): string | undefined {
-    return this.watch.failure;
+    return this.watch.failure ?? this.pager.failure;
+  }
+
+  /** Where the setting puts parity, or undefined while that is unknown. */
+  get parityPlace(): ParityPlace | undefined {
+    if (this.flushMode !== undefined) return this.deps.features().parityOnDisk ? 'disk' : undefined;
+    return this.deps.isUpToDate() ? 'memory' : undefined;
   }
 
   /**
@@ -137,22 +161,26 @@ export class Checkpoints {
 
   /** Whether a write or flush is in progress, which `step` must monitor. */
   get isAwaitingDisk(): boolean {
-    return (this.journal?.outstandingFlush ?? this.journal?.outstandingWrite) !== undefined;
+    return (
+      (this.journal?.outstandingFlush ?? this.journal?.outstandingWrite) !== undefined || this.pager.isAwaitingDisk
+    );
   }
 
   /** Whether a write or flush is overdue now. */
   get isHung(): boolean {
-    return this.watch.isHung;
+    return this.watch.isHung || this.pager.isHung;
   }
 
   /** Whether writes cannot be acknowledged. */
   get isStuck(): boolean {
-    return this.failure !== undefined && this.journal !== undefined && (this.journal.hasFailed || this.isHung);
+    const { journal, watch } = this;
+    if (this.pager.isStuck) return true;
+    return watch.failure !== undefined && journal !== undefined && (journal.hasFailed || watch.isHung);
   }
 
   /** The error for writes while the disk is stuck. */
   get refusal(): DcacheError | undefined {
-    if (!this.isStuck || this.watch.mayBeHandedOver) return undefined;
+    if (!this.isStuck || this.watch.mayBeHandedOver || this.pager.mayBeHandedOver) return undefined;
     const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); the write was not applied`;
     return new DcacheError(
       'DISK_FULL',
@@ -229,6 +257,7 @@ export class Checkpoints {
       group = new PersistedGroup(id, {
         journal: () => this.journal,
         room: () => this.room,
+        parityRoom: () => (this.room === 'behind' && this.pager.isBehind ? 'behind' : 'ample'),
         headOf: (of) => this.headOf(of),
       });
       this.groups.set(id, group);
@@ -282,6 +311,7 @@ export class Checkpoints {
   /** The remaining files are kept until the map has decided on the data that the node started with. */
   private get mayStartAgain(): boolean {
     const { deps } = this;
+    if (this.pager.usesLostFiles) return false;
     return this.state === 'open' && deps.isUpToDate() && [...this.groups.keys()].every((id) => deps.isDecided(id));
   }
 
@@ -301,7 +331,9 @@ export class Checkpoints {
     this.applySetting();
     this.recordDictionaries();
     const { journal, deps } = this;
-    if (journal !== undefined) this.watch.check(journal, deps.scheduler.nowMs());
+    if (this.state === 'open' || this.state === 'ending') this.pager.step();
+    if (journal === undefined) this.updateRoom();
+    else this.watch.check(journal, deps.scheduler.nowMs());
     if (journal === undefined || this.state !== 'open') return;
     const groups = [...this.groups.values()];
     for (const group of groups) {
@@ -343,6 +375,7 @@ export class Checkpoints {
    * @returns The images that the journal does not cover, and a promise that resolves when the journal is flushed.
    */
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
+    this.pager.stop();
     for (const group of this.groups.values()) group.dropNext();
     const isUseless = this.wasStopping || this.hasLostFiles;
     this.hasLostFiles = false;
@@ -362,8 +395,9 @@ export class Checkpoints {
     const { deps, watch } = this;
     const onFlushed = (): void => {
       watch.onFlushed();
+      this.pager.onDiskWorks();
       const isSignificant =
-        this.isContinued || (this.failure !== undefined && deps.scheduler.nowMs() >= this.retryAtMs);
+        this.isContinued || (watch.failure !== undefined && deps.scheduler.nowMs() >= this.retryAtMs);
       if (watch.isSuspect) deps.onReportDue();
       else if (isSignificant && this.journal?.hasFailed === false) this.onDiskHealthy();
     };
@@ -386,10 +420,12 @@ export class Checkpoints {
   /** It may be called in the middle of a change to a partition, so the groups are told afterwards. */
   private updateRoom(): void {
     const { journal, deps } = this;
-    const found = journal === undefined ? 'ample' : this.space.roomOf(journal);
+    const ofJournal = journal === undefined ? 'ample' : this.space.roomOf(journal);
+    const found = this.pager.isBehind ? 'behind' : ofJournal;
     if (found === this.room || (found !== 'ample' && !deps.features().writtenJournals)) return;
     if (found === 'full') deps.logger.error({}, 'the disk has no room for the journal: writes are refused');
-    else if (this.room === 'full') deps.logger.info({}, 'the disk has room for the journal again');
+    else if (this.room === 'full' && ofJournal !== 'full')
+      deps.logger.info({}, 'the disk has room for the journal again');
     this.room = found;
     deps.scheduler.soon(() => {
       for (const id of this.groups.keys()) deps.onProgress(id);
@@ -493,12 +529,15 @@ export class Checkpoints {
     if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
     if (journal.flushed < next.recorded) return;
     next.state = 'naming';
+    // After a failure the file may be either image, so the slots of both are kept.
+    const onNamed = deps.cache.slots.replaceImage(group.id, next.cut.slots);
     detach(
       deps.disk.nameImage(group.id).then(
         () => {
+          onNamed();
           if (group.next !== next) return;
           group.onImageCommitted(next);
-          if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
+          if (this.watch.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
           deps.onProgress(group.id);
           this.step();
         },
@@ -516,7 +555,13 @@ export class Checkpoints {
   }
 
   private removeImage(group: number): void {
-    detach(this.deps.disk.removeImage(group), (error: unknown) => this.watch.onFailure(error));
+    const onRemoved = this.deps.cache.slots.replaceImage(group, []);
+    detach(this.deps.disk.removeImage(group), (error: unknown) => this.watch.onFailure(error), onRemoved);
+  }
+
+  /** Has the images replaced that refer to slots, which may be damaged, or needed for other shards. */
+  private renewParityImages(): void {
+    for (const group of this.groups.values()) group.isIncomplete ||= this.deps.cache.slots.countOfImage(group.id) > 0;
   }
 
   private onDiskHealthy(): void {

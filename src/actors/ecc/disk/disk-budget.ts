@@ -37,6 +37,8 @@ export function diskBytesFor(persist: Persist, dataBytes: number): number {
 export interface Holdings {
   /** What new images of all groups would take. */
   readonly heldBytes: number;
+  /** The size of the parity in files. Images keep a second copy of each shard that changes (I211 a). */
+  readonly storedBytes?: number;
   readonly largestGroupBytes: number;
   /** What remains to be written to images before the oldest file of the journal can be removed. */
   readonly backlogBytes: number;
@@ -51,9 +53,10 @@ export interface JournalBudget {
 }
 
 export function planJournal(space: DiskSpace, holdings: Holdings, rules: DiskRules): JournalBudget {
-  const { heldBytes, largestGroupBytes, backlogBytes } = holdings;
-  const usualBytes = Math.max(rules.minJournalBytes, JOURNAL_PER_IMAGE * heldBytes);
-  const leftBytes = (1 - MARGIN_SHARE) * space.usableBytes - Math.max(heldBytes, space.imageBytes) - largestGroupBytes;
+  const { heldBytes, storedBytes = 0, largestGroupBytes, backlogBytes } = holdings;
+  const usualBytes = Math.max(rules.minJournalBytes, JOURNAL_PER_IMAGE * (heldBytes + storedBytes));
+  const savedBytes = Math.max(heldBytes + 2 * storedBytes, space.imageBytes);
+  const leftBytes = (1 - MARGIN_SHARE) * space.usableBytes - savedBytes - largestGroupBytes;
   const maxBytes = Math.max(0, leftBytes);
   const checkpointBytes = Math.min(usualBytes, maxBytes / 2);
   const backlogShare = Math.min(1, backlogBytes / Math.max(1, heldBytes));

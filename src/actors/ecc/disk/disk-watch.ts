@@ -6,11 +6,11 @@ import type { Journal } from './journal.js';
 import type { DiskRules } from './value-disk.js';
 
 /** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
-const UNAWAITED_TIMEOUT_FACTOR = 5;
+export const UNAWAITED_TIMEOUT_FACTOR = 5;
 /** A write to the page cache may have to wait for a flush. Its failover still precedes the clients' timeouts. */
-const WRITE_TIMEOUT_FACTOR = 2;
+export const WRITE_TIMEOUT_FACTOR = 2;
 /** Writes wait for a handover until the disk has taken this many times the limit, and are refused from then on. */
-const REFUSAL_TIMEOUT_FACTOR = 4;
+export const REFUSAL_TIMEOUT_FACTOR = 4;
 
 export interface DiskWatchDeps {
   readonly rules: DiskRules;

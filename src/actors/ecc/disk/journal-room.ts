@@ -3,6 +3,7 @@
  * image, and whether writes may continue meanwhile.
  */
 import type { DiskRoom } from '../../../core/replication/messages.js';
+import type { ShardCache } from '../../../core/replication/paging/shard-cache.js';
 import { type JournalBudget, planJournal } from './disk-budget.js';
 import type { Journal } from './journal.js';
 import type { PersistedGroup } from './persisted-group.js';
@@ -10,13 +11,18 @@ import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /** On a full disk, an image is replaced if it is this many times as large as its successor would be. */
 const OUTGROWN_FACTOR = 1.25;
+/** A group whose parity is on disk gets an image after as little as this share of the usual journal (I211 b). */
+const MIN_JOURNAL_SHARE = 1 / 8;
 
 export interface JournalRoomDeps {
+  readonly cache: ShardCache;
   readonly disk: Pick<ValueDisk, 'space'>;
   readonly rules: DiskRules;
   heldBytes(): number;
   /** Returns about the size of that group's image. */
   bytesOf(group: number): number;
+  /** Returns the size of that group's shards that are only on disk. */
+  storedBytesOf(group: number): number;
 }
 
 export class JournalRoom {
@@ -47,7 +53,12 @@ export class JournalRoom {
       if (next === undefined) backlogBytes += bytes;
       else if (next.state === 'writing') backlogBytes += Math.max(0, bytes - writtenBytes);
     }
-    const holdings = { heldBytes: deps.heldBytes(), largestGroupBytes, backlogBytes };
+    const holdings = {
+      heldBytes: deps.heldBytes(),
+      storedBytes: deps.cache.diskBytes,
+      largestGroupBytes,
+      backlogBytes,
+    };
     this.budget = planJournal(deps.disk.space, holdings, deps.rules);
     journal.fileBytes = this.budget.fileBytes;
     const isExceeded = this.isExceededBy(journal);
@@ -62,10 +73,17 @@ export class JournalRoom {
   /** Returns whether the group needs a new image, and that would fit. */
   isDue(journal: Journal, { id, firstFile, imageBytes }: PersistedGroup): boolean {
     if (firstFile === undefined) return this.fits(id);
+    const { cache } = this.deps;
+    const [bytes, storedBytes] = [this.deps.bytesOf(id), this.deps.storedBytesOf(id)];
+    // Only a new image frees the slots of shards that are gone.
+    const keptBytes = cache.slots.countOfImage(id) * cache.rules.minShardBytes;
+    if (keptBytes > 2 * (bytes + storedBytes + cache.rules.cacheBytes)) return this.fits(id);
+    const share = storedBytes === 0 ? 1 : Math.max(MIN_JOURNAL_SHARE, bytes / (bytes + storedBytes));
     const holdsFiles = firstFile < journal.file;
     const isExceeded = this.isExceededBy(journal);
-    if (!isExceeded && !(holdsFiles && journal.bytesFrom(firstFile) > this.budget.checkpointBytes)) return false;
-    return this.fits(id) && (holdsFiles || imageBytes > OUTGROWN_FACTOR * this.deps.bytesOf(id));
+    if (!isExceeded && !(holdsFiles && journal.bytesFrom(firstFile) > share * this.budget.checkpointBytes))
+      return false;
+    return this.fits(id) && (holdsFiles || imageBytes > OUTGROWN_FACTOR * bytes);
   }
 
   /** Returns whether there is space for a new image of the group. */

@@ -23,6 +23,8 @@ export interface NextImage {
 interface PersistedGroupDeps {
   journal(): Journal | undefined;
   room(): DiskRoom;
+  /** Returns the room for parity alone, which a learner needs before the journal covers it. */
+  parityRoom(): DiskRoom;
   headOf(group: Group): ImageHead | undefined;
 }
 
@@ -71,7 +73,7 @@ export class PersistedGroup implements GroupJournal {
   }
 
   get room(): DiskRoom {
-    return this.logs.length > 0 ? this.deps.room() : 'ample';
+    return this.logs.length > 0 ? this.deps.room() : this.deps.parityRoom();
   }
 
   get areDiscardsFlushed(): boolean {
@@ -157,6 +159,7 @@ export class PersistedGroup implements GroupJournal {
   }
 
   onImageCommitted({ file, cut, bytes }: NextImage): void {
+    cut.releaseSlots();
     this.imageBytes = bytes;
     this.firstFile = file;
     this.isIncomplete = cut.isIncomplete;
@@ -165,6 +168,7 @@ export class PersistedGroup implements GroupJournal {
 
   dropNext(): void {
     this.next?.cut.end();
+    this.next?.cut.releaseSlots();
     this.next = this.quiescingSinceMs = undefined;
   }
 }

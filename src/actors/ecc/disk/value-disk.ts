@@ -3,6 +3,7 @@
  * disk/value-folder.ts and by a simulated disk.
  */
 import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../core/cluster/leases/ecc-timings.js';
+import type { Slot, StoredCopy } from '../../../core/replication/paging/shard-slots.js';
 
 /** The last measurement of the space for a node's values. It excludes the reserve of the Raft log. */
 export interface DiskSpace {
@@ -10,11 +11,30 @@ export interface DiskSpace {
   readonly usableBytes: number;
   /** All free space, which other nodes may share. */
   readonly freeBytes: number;
-  /** The size of the images that have their final names. */
+  /** The size of the images that have their final names, and of the parity files. */
   readonly imageBytes: number;
 }
 
 export const UNLIMITED_SPACE: DiskSpace = { usableBytes: Infinity, freeBytes: Infinity, imageBytes: 0 };
+
+export interface ShardWrite {
+  readonly stored: StoredCopy;
+  /** They may change during the write, whose result is then discarded. */
+  readonly bytes: Uint8Array;
+}
+
+/** `missing` means that the file ends before those bytes, and `unreadable` that the device reports an error for them. */
+export type ReadOutcome = 'done' | 'missing' | 'unreadable';
+
+/** The parity files (docs/internals/parity-on-disk.md). */
+export interface ShardDisk {
+  /** Returns whether the file may have a second name, under which it must not change (I211 c). */
+  isShared(file: number): boolean;
+  read(slot: Slot, offset: number, target: Uint8Array): Promise<ReadOutcome>;
+  /** Resolves when the slots are flushed. Only one write is in progress at a time. */
+  write(writes: readonly ShardWrite[]): Promise<void>;
+  remove(file: number): Promise<void>;
+}
 
 /**
  * Every method but `writeJournal` resolves when its effect is flushed. Journal operations start in order, and so do
@@ -27,6 +47,7 @@ export interface ValueDisk {
    */
   readonly cacheId: string;
   readonly space: DiskSpace;
+  readonly shards: ShardDisk;
   /**
    * Hands a frame to the operating system. It may be written again after a failure.
    * @param frame Stays unmodified.

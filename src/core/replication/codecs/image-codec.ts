@@ -9,8 +9,9 @@
  *   partition := frame(begin (epoch entry)* ages) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   ages      := a list of reclaim/segment-use.ts without counts, from release 0.8.0 on
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
- *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
- *   block     := the bytes of each raw segment, each kept one and each shard, in that order
+ *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)* [stored]
+ *   stored    := (number file slot hash (position checksum)* blockHash?)*   the shards in parity files, from cluster version 17
+ *   block     := the bytes of each raw segment, each kept one, each shard and each block of a stored shard, in that order
  *
  * The frames hold the metadata, and the file is unusable if one of them is lost. Blocks make up nearly all of the file
  * and are independent: a damaged or truncated block is skipped, and is rebuilt from parity like one corrupted in
@@ -32,10 +33,14 @@ import type { SegmentLayout } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
 import { beginTransfer, restoreFolded, restoreSegment } from '../../store/segments/restore-segments.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
+import type { DetachedShard } from '../detached-shards.js';
 import { freeImage, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
 import { readHistory } from '../image-history.js';
+import type { Contribution } from '../messages.js';
 import type { MissingSegment } from '../owed-segments.js';
-import type { DetachedShard } from '../parity-shards.js';
+import { CachedShard } from '../paging/cached-shard.js';
+import { ShardCache } from '../paging/shard-cache.js';
+import type { StoredCopy } from '../paging/shard-slots.js';
 import { SegmentCandidates } from '../resync/segment-candidates.js';
 import { decodeHeader } from './entry-codec.js';
 import { readBeginPaced, readMetadata, readLineSums } from './transfer-codec.js';
@@ -82,6 +87,8 @@ export interface ImageSource {
 export interface ImageMemory {
   readonly pool: SlabPool;
   readonly layout: SegmentLayout;
+  /** It knows the parity files. Without it there are none. */
+  readonly shards?: ShardCache | undefined;
 }
 
 export interface ReadImage extends GroupImage {
@@ -103,7 +110,7 @@ export function* decodeImage(source: ImageSource, memory: ImageMemory): Paced<Re
   try {
     return yield* reader.read();
   } catch (error) {
-    freeImage(reader, memory.pool);
+    freeImage(reader);
     throw error;
   }
 }
@@ -117,11 +124,14 @@ class ImageReader {
   private readonly scratch: Uint8Array;
   /** A reader for each block that the frames have announced, in order. */
   private readonly blocks: (() => void)[] = [];
+  private readonly cache: ShardCache;
+  private readonly slots: StoredCopy[] = [];
   private damaged = 0;
 
   constructor(source: ImageSource, memory: ImageMemory) {
     this.source = source;
     this.memory = memory;
+    this.cache = memory.shards ?? new ShardCache(memory.pool);
     this.scratch = new Uint8Array(memory.layout.largestBytes);
   }
 
@@ -147,6 +157,8 @@ class ImageReader {
       readBlock();
       yield;
     }
+    // I211 a: the file refers to its slots, whatever becomes of this image.
+    this.cache.slots.replaceImage(head.group, this.slots)();
     const { partitions, parity, retained, damaged } = this;
     return { ...head, history, partitions, parity, retained, damaged };
   }
@@ -214,8 +226,7 @@ class ImageReader {
 
   private *readContents(): Paced<void> {
     const reader = this.frame();
-    const { pool, layout } = this.memory;
-    const { shards, owed } = this.parity;
+    const { pool } = this.memory;
     yield* readListPaced(reader, () => {
       const [number, serial, length, checksum] = [reader.varint(), reader.varint(), reader.varint(), reader.int32()];
       this.blocks.push(() => {
@@ -225,19 +236,42 @@ class ImageReader {
     });
     yield* readListPaced(reader, () => {
       const [number, hash] = [reader.varint(), reader.int32()];
-      const contributions = readList(reader, () => ({ position: reader.varint(), checksum: reader.int32() }));
-      this.blocks.push(() => {
-        const block = pool.allocate(layout.sizeBytes(number));
-        if (this.readBlock(block.bytes, hash)) shards.push({ number, block, contributions });
-        else {
-          pool.free(block);
-          for (const contribution of contributions) owed.push({ ...contribution, number });
-        }
-      });
+      this.addShard(number, readContributions(reader), hash, undefined);
     });
     yield* readListPaced(reader, () =>
-      owed.push({ position: reader.varint(), number: reader.varint(), checksum: reader.int32() }),
+      this.parity.owed.push({ position: reader.varint(), number: reader.varint(), checksum: reader.int32() }),
     );
+    // Without stored shards only zero padding follows.
+    if (reader.remaining === 0) return;
+    yield* readListPaced(reader, () => {
+      const number = reader.varint();
+      const stored = { file: reader.varint(), index: reader.varint(), hash: reader.int32() };
+      this.addShard(number, readContributions(reader), readList(reader, () => reader.int32(), 1)[0], stored);
+    });
+  }
+
+  /** @param hash That of its block, if the file has one. */
+  private addShard(
+    number: number,
+    contributions: readonly Contribution[],
+    hash: number | undefined,
+    stored: StoredCopy | undefined,
+  ): void {
+    const { cache, parity } = this;
+    const sizeBytes = this.memory.layout.sizeBytes(number);
+    this.blocks.push(() => {
+      const block = hash === undefined ? undefined : cache.pool.allocate(sizeBytes);
+      const hasBlock = block === undefined || this.readBlock(block.bytes, hash!);
+      const hasSlot = stored === undefined || cache.slots.has(stored);
+      if (hasBlock && hasSlot) {
+        if (stored !== undefined) this.slots.push(stored);
+        parity.shards.push({ shard: new CachedShard(cache, number, sizeBytes, { block, stored }), contributions });
+        return;
+      }
+      if (hasBlock) this.damaged++;
+      if (block !== undefined) cache.pool.free(block);
+      for (const contribution of contributions) parity.owed.push({ ...contribution, number });
+    });
   }
 
   private readBlock(target: Uint8Array, hash: number): boolean {
@@ -256,4 +290,8 @@ class ImageReader {
     if (!this.readBlock(payload, hash ?? 0)) throw new MalformedBytes('its table of contents is damaged');
     return new ByteReader(payload);
   }
+}
+
+function readContributions(reader: ByteReader): readonly Contribution[] {
+  return readList(reader, () => ({ position: reader.varint(), checksum: reader.int32() }));
 }

@@ -15,11 +15,13 @@ import { segmentOf } from '../../store/segments/layout.js';
 import type { TransferStart } from '../../store/segments/restore-segments.js';
 import { metadataOf, type SegmentMetadata } from '../../store/segments/segment-image.js';
 import { Loan } from '../../store/segments/slab-pool.js';
+import { type DetachedShard, withoutDamaged } from '../detached-shards.js';
 import type { CutName, GroupImage, ImageHead, LiveHoldings, PartitionImage } from '../group-image.js';
 import { writeHistory } from '../image-history.js';
+import type { Contribution } from '../messages.js';
 import { isBatchNote } from '../notes.js';
 import type { MissingSegment } from '../owed-segments.js';
-import type { DetachedShard } from '../parity-shards.js';
+import type { StoredCopy } from '../paging/shard-slots.js';
 import type { RetainedSegment } from '../resync/segment-candidates.js';
 import { openImages } from '../resync/transfer-stream.js';
 import { encodeHeader } from './entry-codec.js';
@@ -29,24 +31,40 @@ import { writeBeginPaced, writeLineSums, writeMetadata } from './transfer-codec.
 /** The pieces of a file, in order. An empty one only lets the writer pause. */
 type Pieces<Result = void> = Generator<Uint8Array, Result>;
 
+/** A shard as of the cut. It is the XOR of its parts (I210). */
+interface SavedShard {
+  readonly number: number;
+  readonly contributions: readonly Contribution[];
+  readonly block: Loan | undefined;
+  readonly stored: StoredCopy | undefined;
+}
+
 interface Contents {
   readonly kept: readonly RetainedSegment[];
-  readonly shards: readonly (Omit<DetachedShard, 'block'> & { readonly block: Pick<Loan, 'bytes'> })[];
+  readonly shards: readonly SavedShard[];
   readonly owed: readonly MissingSegment[];
 }
 
 /** Encodes an image that no longer changes. Blocks are views of its memory. */
 export function* encodeImage(image: GroupImage): Pieces {
-  const { partitions, parity, retained } = image;
+  const { partitions, retained } = image;
+  const { shards, owed } = withoutDamaged(image.parity);
+  const saved = shards.map(saveShard);
   const cuts = partitions.map((partition) => new PartitionCut(partition, true));
   try {
     yield headFrame(image, partitions);
     for (const cut of cuts) yield* cut.frames(image.group);
     yield* encodeBatches(partitions);
-    yield* encodeContents(cuts, { kept: retained.all(), ...parity });
+    yield* encodeContents(cuts, { kept: retained.all(), shards: saved, owed });
   } finally {
     for (const cut of cuts) cut.end();
+    for (const { block } of saved) block?.end();
   }
+}
+
+function saveShard({ shard, contributions }: DetachedShard): SavedShard {
+  const { block, stored } = shard.savedParts;
+  return { number: shard.number, contributions, block: block && new Loan(block), stored };
 }
 
 export interface ImageCut {
@@ -54,8 +72,12 @@ export interface ImageCut {
   readonly pieces: Iterable<Uint8Array>;
   /** Whether the image lacks some segments or shards because they were not available locally. */
   readonly isIncomplete: boolean;
+  /** The slots that the file refers to, once all pieces have been taken. */
+  readonly slots: readonly StoredCopy[];
   /** Signals that no more pieces will be taken. */
   end(): void;
+  /** Gives up `slots`, which must have other references by now if the file is to be used (I211 a). */
+  releaseSlots(): void;
 }
 
 /** Takes an image of state that keeps changing. Only the open segments are copied immediately. */
@@ -65,9 +87,14 @@ export function cutImage(
   holdings: LiveHoldings,
 ): ImageCut {
   const { partitions, parity } = holdings;
-  const shards: (Omit<DetachedShard, 'block'> & { readonly block: Loan })[] = [];
+  const shards: SavedShard[] = [];
+  const slots: StoredCopy[] = [];
   // This comes first, because it completes the deferred folds, which set line sums and may leave segments owed.
-  const shardCopy = parity?.beginCopy((shard) => shards.push({ ...shard, block: new Loan(shard.block) }));
+  const shardCopy = parity?.beginCopy((shard) => {
+    const saved = saveShard(shard);
+    shards.push(saved);
+    if (saved.stored !== undefined) slots.push(parity.cache.slots.retain(saved.stored));
+  });
   const owed = parity === undefined ? [] : [...parity.owed(), ...parity.discarded.all()];
   // The raw bytes that an acting primary keeps beside its parity shard are a cache.
   const cuts = partitions.map((partition) => new PartitionCut(partition, parity === undefined));
@@ -84,9 +111,12 @@ export function cutImage(
     if (isWritten) return;
     shardCopy?.end();
     for (const cut of cuts) cut.end();
-    for (const { block } of shards) block.end();
+    for (const { block } of shards) block?.end();
   };
-  return { pieces: pieces(), isIncomplete: isIncomplete(holdings), end };
+  const releaseSlots = (): void => {
+    for (const slot of slots.splice(0)) parity?.cache.slots.release(slot);
+  };
+  return { pieces: pieces(), isIncomplete: isIncomplete(holdings), slots, end, releaseSlots };
 }
 
 /** Returns whether bytes that belong to the shard position are missing. */
@@ -212,26 +242,37 @@ function* encodeContents(cuts: readonly PartitionCut[], { kept, shards, owed }: 
       writer.varint(number).varint(serial).varint(bytes.length).int32(checksum),
     ),
   );
-  writer.varint(shards.length);
-  for (const { number, block, contributions } of shards) {
-    writer.varint(number).int32(hashBytes(block.bytes, block.bytes.length, 0));
-    writeList(writer, contributions, ({ position, checksum }) => writer.varint(position).int32(checksum));
-    yield EMPTY_BYTES;
-  }
+  const inMemory = shards.filter(({ stored }) => stored === undefined);
+  const onDisk = shards.filter(({ stored }) => stored !== undefined);
+  yield* writeShards(writer, inMemory);
   yield* pausing(
     writeListPaced(writer, owed, ({ position, number, checksum }) =>
       writer.varint(position).varint(number).int32(checksum),
     ),
   );
+  if (onDisk.length > 0) yield* writeShards(writer, onDisk);
   yield finishFrame(writer);
   for (const { blocks } of cuts) for (const block of blocks) yield takeBytes(block);
   for (const { bytes } of kept) yield bytes;
-  for (const { block } of shards) yield takeBytes(block);
+  for (const { block } of [...inMemory, ...onDisk]) if (block !== undefined) yield takeBytes(block);
+}
+
+function* writeShards(writer: ByteWriter, shards: readonly SavedShard[]): Pieces {
+  writer.varint(shards.length);
+  for (const { number, block, stored, contributions } of shards) {
+    const hashes = block === undefined ? [] : [hashBytes(block.bytes, block.bytes.length, 0)];
+    writer.varint(number);
+    if (stored === undefined) writer.int32(hashes[0]!);
+    else writer.varint(stored.file).varint(stored.index).int32(stored.hash);
+    writeList(writer, contributions, ({ position, checksum }) => writer.varint(position).int32(checksum));
+    if (stored !== undefined) writeList(writer, hashes, (hash) => writer.int32(hash));
+    yield EMPTY_BYTES;
+  }
 }
 
 /** Ends a loan, so that a block is not copied if it changes after it has been written. */
-function takeBytes(block: Pick<Loan, 'bytes'>): Uint8Array {
-  if (block instanceof Loan) block.end();
+function takeBytes(block: Loan): Uint8Array {
+  block.end();
   return block.bytes;
 }
 

@@ -3,6 +3,7 @@
  * NodeMemory (node-memory.ts) relates these sums to the limit.
  */
 import type { SlabPool } from '../../store/segments/slab-pool.js';
+import { ShardCache } from '../paging/shard-cache.js';
 import type { BacklogOwner } from '../resync/backlog-budget.js';
 import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import type { ResyncNeed } from '../resync/resync-space.js';
@@ -11,7 +12,7 @@ import type { ResyncNeed } from '../resync/resync-space.js';
 export interface MemoryUser extends BacklogOwner {
   /** The memory that it holds outside the pool, and the memory that it has promised. */
   readonly sums: Pick<MemorySumsCache, 'cached' | 'now' | 'isAccurate' | 'invalidate'>;
-  /** The bytes of pool blocks that only remote primaries can free. */
+  /** The size of its parity shards, which only remote primaries can free. */
   readonly parityBytes: number;
   /** The part of those bytes that they can free without evicting. */
   readonly cleanableParityBytes?: number;
@@ -21,6 +22,9 @@ export interface MemoryUser extends BacklogOwner {
 
 export class HeldMemory {
   readonly pool: SlabPool;
+  readonly shards: ShardCache;
+  /** Whether cleaning and evicting parity frees memory, as of the last `allowUncounted`. Read-only for other classes. */
+  countsParity = true;
   protected users: readonly MemoryUser[] = [];
   protected buffers = 0;
   /** The pool memory of the segments that are only cached. */
@@ -28,8 +32,17 @@ export class HeldMemory {
   /** The pool memory that deferred folds hold (I111 e). The fold queues maintain it. */
   foldBytes = 0;
 
-  constructor(pool: SlabPool) {
+  constructor(pool: SlabPool, shards = new ShardCache(pool)) {
     this.pool = pool;
+    this.shards = shards;
+  }
+
+  /** See `ShardCache.allowUncounted`. Call it periodically. */
+  allowUncounted(bytes: number): void {
+    this.shards.allowUncounted(bytes);
+    if (this.countsParity === this.shards.countsGrowth) return;
+    this.countsParity = !this.countsParity;
+    for (const { sums } of this.users) sums.invalidate();
   }
 
   join(user: MemoryUser): void {
@@ -56,7 +69,7 @@ export class HeldMemory {
     this.cached += bytes;
   }
 
-  /** The memory of all parity shards. */
+  /** The size of all parity shards. */
   get parityBytes(): number {
     return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
   }
@@ -75,6 +88,11 @@ export class HeldMemory {
     return this.pool.regionBytes + this.nonPoolBytes;
   }
 
+  /** The held memory, plus what the limit counts for shards that are on disk (I212). */
+  get countedBytes(): number {
+    return this.heldBytes + this.shards.reservedBytes;
+  }
+
   private get nonPoolBytes(): number {
     let bytes = this.buffers;
     for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).heldBytes;
@@ -83,7 +101,7 @@ export class HeldMemory {
 
   /** The memory that is held or promised. */
   protected get usedBytes(): number {
-    let bytes = this.pool.regionBytes + this.buffers;
+    let bytes = this.pool.regionBytes + this.buffers + this.shards.reservedBytes;
     for (const { sums } of this.users) {
       const { heldBytes, reservedBytes } = sums.cached ?? sums.now;
       bytes += heldBytes + reservedBytes;

@@ -30,6 +30,7 @@ import { TARGET_LIVE_SHARE } from '../../store/reclaim/cleaner.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import { PLUGGED_DEAD_SHARE, toleratedDeadShare } from '../../store/reclaim/reclaim.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
+import type { ShardCache } from '../paging/shard-cache.js';
 import { BacklogBudget } from '../resync/backlog-budget.js';
 import { ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
@@ -118,8 +119,14 @@ export class NodeMemory extends HeldMemory {
   /** Set during a reshape. It returns about how much memory is held or reserved for slots that are stored twice. */
   duplicateBytes: (() => number) | undefined;
 
-  constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
-    super(pool);
+  constructor(
+    pool: SlabPool,
+    rules: MemoryRules,
+    shape: NodeShape,
+    entryBuffers = withoutRecycling(),
+    shards?: ShardCache,
+  ) {
+    super(pool, shards);
     this.entryBuffers = entryBuffers;
     this.rules = rules;
     this.isLimited = rules.maxBytes !== Infinity;
@@ -158,7 +165,7 @@ export class NodeMemory extends HeldMemory {
 
   /** The memory limit that the existing data and shard positions need. */
   get neededLimitBytes(): number {
-    return Math.max(this.heldBytes + this.reserveBytes, this.share.requiredLimitBytes);
+    return Math.max(this.countedBytes + this.reserveBytes, this.share.requiredLimitBytes);
   }
 
   /** Called after `rules.maxBytes` has been raised. */
@@ -173,7 +180,7 @@ export class NodeMemory extends HeldMemory {
     // Under a target that the reserve fills, the node would evict everything and admit no write.
     const sufficientBytes =
       ceilingBytes === undefined ? configuredBytes : sufficientLimitBytes(configuredBytes, this.shape);
-    const isFar = this.rules.appliesWhenNear === true && isFarBelow(sufficientBytes, this.heldBytes, this.isLimited);
+    const isFar = this.rules.appliesWhenNear === true && isFarBelow(sufficientBytes, this.countedBytes, this.isLimited);
     const maxBytes = Math.min(isFar ? Infinity : sufficientBytes, this.diskLimitBytes);
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
@@ -523,6 +530,7 @@ export class NodeMemory extends HeldMemory {
     let bytes =
       this.cached +
       this.foldBytes +
+      this.shards.transientBytes +
       this.buffers +
       Math.min(this.duplicateBytes?.() ?? 0, RESHAPE_SLACK_SHARE * this.slackBytes);
     for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).transientBytes ?? 0;

@@ -195,6 +195,8 @@ export class Learners {
       if (!stream.hasStarted && progress.hasPromised) this.maybeStart(learner, header);
       // The learner waits for evictions, without which the remaining segments would not fit (resync-space.ts).
       stream.isPaused = progress.pressure !== 'none';
+      // I212 b: its disk has yet to take the parity that it has been sent.
+      if (progress.diskRoom === 'behind' && stream.hasMoreData) continue;
       for (const number of stream.cut(store, log.lastIndex, rebuildsAhead, nowMs)) {
         this.deps.port.onSegmentNeeded(this.deps.name.position, number);
       }

@@ -148,6 +148,11 @@ export class TransferStream {
     return this.remaining.count > 0;
   }
 
+  /** Whether segments or a backlog are still to be sent. */
+  get hasMoreData(): boolean {
+    return this.remaining.count > 0 || this.replay?.isDone === false;
+  }
+
   /** The time until which Appends may be waiting behind segments, including those of other streams. */
   get linkDueAtMs(): number {
     return this.flow.link.dueAtMs;

@@ -33,7 +33,7 @@ test('a flipped bit costs one block or the file, and no memory', () => {
     try {
       const image = read(Uint8Array.from(FILE).with(at, (FILE[at] ?? 0) ^ 4), pool);
       outcomes.add(image.damaged);
-      freeImage(image, pool);
+      freeImage(image);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       outcomes.add('refused');

@@ -7,7 +7,9 @@ import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import { decodeImage } from '../../../../src/core/replication/codecs/image-codec.js';
 import { cutImage, encodeImage, type ImageCut } from '../../../../src/core/replication/codecs/image-writer.js';
-import { type DetachedShards, ParityShards } from '../../../../src/core/replication/parity-shards.js';
+import type { DetachedShards } from '../../../../src/core/replication/detached-shards.js';
+import { ShardCache } from '../../../../src/core/replication/paging/shard-cache.js';
+import { ParityShards } from '../../../../src/core/replication/parity-shards.js';
 import { EntryList } from '../../../../src/core/store/index/entry-list.js';
 import { IndexBucket } from '../../../../src/core/store/index/index-bucket.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
@@ -40,7 +42,12 @@ function segmentOf({ table }: PartitionStore, number: number): [number, Uint8Arr
 }
 
 function parityOf(store: PartitionStore): ParityShards {
-  const parity = new ParityShards(new ErasureCodec(erasureCode(2, 1), loopKernel), 0, layout, store.pool);
+  const parity = new ParityShards(
+    new ErasureCodec(erasureCode(2, 1), loopKernel),
+    0,
+    layout,
+    new ShardCache(store.pool),
+  );
   for (const { number } of store.sealedListings()) parity.fold(0, ...segmentOf(store, number));
   return parity;
 }
@@ -79,7 +86,7 @@ test('an image has the parity shards at its cut', () => {
   const { partition } = filledStore(500);
   const parity = parityOf(partition);
   const listed = ({ shards, owed }: DetachedShards): unknown => [
-    new Map(shards.map(({ number, block, contributions }) => [number, [block.bytes.join(), contributions]])),
+    new Map(shards.map(({ shard, contributions }) => [shard.number, [shard.block!.bytes.join(), contributions]])),
     owed,
   ];
   parity.unfold(0, ...segmentOf(partition, 4));

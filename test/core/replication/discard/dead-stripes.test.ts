@@ -3,6 +3,7 @@ import { erasureCode } from '../../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import { discardShards } from '../../../../src/core/replication/discard/dead-stripes.js';
+import { ShardCache } from '../../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../../src/core/replication/parity-shards.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
@@ -12,7 +13,12 @@ const STRIPE = 1;
 
 /** A parity holder with a journal, whose partitions each log one entry per step. */
 class Holder {
-  readonly parity = new ParityShards(new ErasureCodec(erasureCode(2, 1), loopKernel), 0, SMALL_LAYOUT, new SlabPool());
+  readonly parity = new ParityShards(
+    new ErasureCodec(erasureCode(2, 1), loopKernel),
+    0,
+    SMALL_LAYOUT,
+    new ShardCache(new SlabPool()),
+  );
   readonly states = [0, 1].map(() => {
     const segments = smallStore({});
     segments.maintenance.isPaused = true;

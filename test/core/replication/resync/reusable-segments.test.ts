@@ -4,6 +4,7 @@ import { erasureCode } from '../../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import type { SegmentListing, TransferMetadata } from '../../../../src/core/replication/messages.js';
+import { ShardCache } from '../../../../src/core/replication/paging/shard-cache.js';
 import { ParityShards } from '../../../../src/core/replication/parity-shards.js';
 import { ReusableShards } from '../../../../src/core/replication/resync/reusable-segments.js';
 import { SegmentCandidates } from '../../../../src/core/replication/resync/segment-candidates.js';
@@ -129,7 +130,12 @@ describe('shards that a parity holder has kept', () => {
   let kept: ReusableShards;
 
   beforeEach(() => {
-    shards = new ParityShards(new ErasureCodec(erasureCode(k, 1), loopKernel), 0, SMALL_LAYOUT, new SlabPool());
+    shards = new ParityShards(
+      new ErasureCodec(erasureCode(k, 1), loopKernel),
+      0,
+      SMALL_LAYOUT,
+      new ShardCache(new SlabPool()),
+    );
     stores = Array.from({ length: k }, filled);
     stores.forEach((store, position) => {
       for (const { number, checksum } of store.sealedListings()) {

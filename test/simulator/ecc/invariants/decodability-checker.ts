@@ -203,7 +203,7 @@ export class DecodabilityChecker {
 
 function shardOf(proc: EccProcess, group: number, number: number): ParityShard[] {
   const parity = proc.replicas.get(group)?.parity;
-  const bytes = parity?.shard(number);
+  const bytes = proc.shardOf(group, number);
   if (parity === undefined || bytes === undefined) return [];
   const contributions = setOf(parity.contributions(number).map(({ position }) => position));
   return [{ index: parity.parityIndex, contributions, bytes }];

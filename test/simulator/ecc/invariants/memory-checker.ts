@@ -28,7 +28,8 @@ export class MemoryChecker {
   }
 
   check(proc: EccProcess): void {
-    let blockBytes = 0;
+    const { shards } = proc.restoredImages;
+    let blockBytes = shards.loadingBytes;
     for (const { targetBytes } of proc.foldQueues) blockBytes += targetBytes;
     for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
     for (const { droppedStores, suspectStores } of proc.replicas.values())
@@ -50,7 +51,10 @@ export class MemoryChecker {
     }
     // Retained segments and the deltas of predecessors are in the pool, but in no table.
     const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;
-    if (pool !== undefined) this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
+    if (pool === undefined) return;
+    this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
+    const diskBytes = [...proc.replicas.values()].reduce((sum, { parity }) => sum + (parity?.diskBytes ?? 0), 0);
+    this.expect(proc, 'parity on disk', shards.diskBytes, diskBytes);
   }
 
   private checkTable(proc: EccProcess, name: string, { table }: PartitionStore): void {

@@ -13,6 +13,8 @@ export interface MoveRules {
   readonly zones: number;
   /** Returns the memory for shard positions that the leader may have assumed. It is Infinity without any limit. */
   readonly sizesOf: (host: string) => readonly number[];
+  /** How many times the leader may have counted the data positions among themselves. */
+  readonly dataFactors: readonly number[];
   readonly machineOf: (host: string) => string;
   /** Its positions may move to nodes that have more. */
   readonly isRemoved: (host: string) => boolean;
@@ -21,7 +23,7 @@ export interface MoveRules {
 
 export function checkMove(
   { command, before }: MapChange,
-  { zones, sizesOf, machineOf, isRemoved, fail }: MoveRules,
+  { zones, sizesOf, dataFactors, machineOf, isRemoved, fail }: MoveRules,
 ): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
@@ -38,14 +40,16 @@ export function checkMove(
   if (zonesAfter < zonesBefore) return;
   const kind = position < before.k ? 'data' : 'parity';
   const [donor, recipient] = [shardCountsOf(before, from), shardCountsOf(before, member.nodeId)];
-  // A position counts twice, because both those of its kind and all together are balanced.
-  const had = donor[kind] + donor.data + donor.parity;
-  const gets = recipient[kind] + recipient.data + recipient.parity + 2;
   const [donorSizes, recipientSizes] = [sizesOf(from), sizesOf(member.nodeId)];
-  // Per byte, the recipient must end with fewer positions than the donor had.
-  const isEvener = donorSizes.some((a) =>
-    recipientSizes.some((b) => (a === b ? gets < had : Number.isFinite(a + b) && gets / b < had / a)),
-  );
+  const isEvener = (kind === 'data' ? dataFactors : [1]).some((factor) => {
+    // A position counts repeatedly, because both those of its kind and all together are balanced.
+    const had = factor * donor[kind] + donor.data + donor.parity;
+    const gets = factor * (recipient[kind] + 1) + recipient.data + recipient.parity + 1;
+    // Per byte, the recipient must end with fewer positions than the donor had.
+    return donorSizes.some((a) =>
+      recipientSizes.some((b) => (a === b ? gets < had : Number.isFinite(a + b) && gets / b < had / a)),
+    );
+  });
   if (zonesAfter === zonesBefore && isEvener) return;
   const describe = (host: string, { data, parity }: typeof donor, sizes: readonly number[]): string =>
     `${host}, with ${data} data and ${parity} parity positions in ${sizes.join(' or ')} bytes`;

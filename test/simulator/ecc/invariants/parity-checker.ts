@@ -89,7 +89,7 @@ export class ParityChecker {
     const shards = Array.from({ length: m }, blank);
     codecOf(k, m).encode(data, shards);
     this.shards++;
-    const shard = parity.shard(number);
+    const shard = proc.shardOf(group, number);
     const expected = shards[parity.parityIndex];
     if (shard !== undefined && expected !== undefined && this.isRight(parity, number, shard, expected)) return;
     const what = `${host}, group ${group}, shard ${parity.parityIndex} of stripe ${number}`;

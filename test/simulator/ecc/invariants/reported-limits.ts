@@ -1,4 +1,5 @@
-/** Remembers the memory limits that nodes have reported, which change with restarts and live settings. */
+/** Remembers the memory limits and the places of parity that nodes have reported, which change with restarts and live settings. */
+import { DISK_DATA_FACTOR } from '../../../../src/core/cluster/placement/balance.js';
 
 /** A leader may plan with a limit for this long after the node has reported another. */
 const STALE_MS = 5_000;
@@ -7,6 +8,20 @@ export class ReportedLimits {
   /** By host and limit, when another limit succeeded it. */
   private readonly endedAtMs = new Map<string, Map<number, number>>();
   private readonly latest = new Map<string, number>();
+  /** By host, the weight of data positions that its last report implies. */
+  private readonly factors = new Map<string, number>();
+  private factorChangedAtMs = -Infinity;
+
+  recordParity(host: string, isOnDisk: boolean, nowMs: number): void {
+    const factor = isOnDisk ? DISK_DATA_FACTOR : 1;
+    if ((this.factors.get(host) ?? 1) !== factor) this.factorChangedAtMs = nowMs;
+    this.factors.set(host, factor);
+  }
+
+  /** Returns the weights of data positions that a leader may assume. */
+  dataFactors(nowMs: number): readonly number[] {
+    return nowMs - this.factorChangedAtMs < STALE_MS ? [1, DISK_DATA_FACTOR] : [...new Set(this.factors.values())];
+  }
 
   record(host: string, limitBytes: number, nowMs: number): void {
     const previous = this.latest.get(host);
