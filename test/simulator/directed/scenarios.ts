@@ -28,6 +28,7 @@ import { MISS_SCENARIOS } from './miss-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { OVERRIDE_SCENARIOS } from './override-scenarios.js';
+import { PARITY_FILE_SCENARIOS } from './parity-file-scenarios.js';
 import { PLUG_FAULT_SCENARIOS } from './plug-fault-scenarios.js';
 import { PLUG_SCENARIOS } from './plug-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
@@ -78,6 +79,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...FLUSH_SCENARIOS,
     ...DEAD_STRIPE_SCENARIOS,
     ...FOLD_SCENARIOS,
+    ...PARITY_FILE_SCENARIOS,
     ...GRANT_SCENARIOS,
     ...NOTICE_SCENARIOS,
     ...KEY_USE_SCENARIOS,

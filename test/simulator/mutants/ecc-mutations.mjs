@@ -25,6 +25,7 @@ import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { NOTICE_MUTATIONS } from './notice-mutations.mjs';
 import { OVERRIDE_MUTATIONS } from './override-mutations.mjs';
 import { PATH_MUTATIONS } from './path-mutations.mjs';
+import { PARITY_FILE_MUTATIONS } from './parity-file-mutations.mjs';
 import { PLUG_MUTATIONS } from './plug-mutations.mjs';
 import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
@@ -617,6 +618,7 @@ export const ECC_MUTATIONS = [
   ...RETAINED_MUTATIONS,
   ...OVERRIDE_MUTATIONS,
   ...PATH_MUTATIONS,
+  ...PARITY_FILE_MUTATIONS,
   ...PLUG_MUTATIONS,
   ...REPLAY_MUTATIONS,
   ...SETTING_MUTATIONS,

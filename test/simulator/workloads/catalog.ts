@@ -4,6 +4,7 @@ import { APPLY_ERRORS } from './apply-errors.workload.js';
 import { BACKUPS } from './backups.workload.js';
 import { BLOCKING_POPS } from './blocking-pops.workload.js';
 import { BUGS } from './bugs.workload.js';
+import { COLD_STRIPES } from './cold-stripes.workload.js';
 import { COMMANDS } from './commands.workload.js';
 import { COMPUTED_VALUES } from './computed-values.workload.js';
 import { CONSUMER_GROUPS } from './consumer-groups.workload.js';
@@ -52,6 +53,7 @@ export const WORKLOADS: readonly Workload[] = [
   CONSUMER_GROUPS,
   DATABASE_MOVES,
   DYING_SEGMENTS,
+  COLD_STRIPES,
   EVENTS,
   EXPIRING_KEYS,
   FLUSHES,

@@ -12,6 +12,7 @@ export type Condition =
   | 'eviction'
   | 'declared losses'
   | 'undone writes'
+  | 'no journals'
   | 'flushes'
   | 'changes of the default user'
   | 'keyspace events';
@@ -28,6 +29,7 @@ export function conditionsOf(parameters: Parameters): readonly Condition[] {
     eviction: limits.some(({ policy }) => policy !== 'noeviction'),
     'declared losses': ecc?.loss !== undefined,
     'undone writes': ecc?.journals?.settings.at(-1)?.persist === 'everysec',
+    'no journals': ecc?.journals === undefined,
   };
   const names = Object.keys(holds) as readonly Condition[];
   return [...names.filter((name) => holds[name]), ...schedule.map(({ fault }) => fault)];
