@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Args } from '@oclif/core';
+import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
 import { callNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
-import { diskProblems } from '../../../service/reports/status/disks.js';
+import { diskProblems, parityShortage } from '../../../service/reports/status/disks.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { callCluster } from '../../../admin/call-cluster.js';
 import { fetchReport } from '../../../admin/report-source.js';
@@ -27,11 +27,19 @@ export default class ClusterPersist extends BaseCommand {
     '--persist. With everysec and always, the command returns when all live nodes have their values on disk.';
   static override examples = ['<%= config.bin %> cluster persist', '<%= config.bin %> cluster persist always'];
   static override args = { setting: Args.string({ description: PERSIST_CHOICE }) };
-  static override flags = connectionFlags;
+  static override flags = {
+    ...connectionFlags,
+    force: Flags.boolean({ description: 'choose stop or off even if the parity does not fit in memory' }),
+  };
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(ClusterPersist);
     const wanted = args.setting?.toLowerCase();
+    if ((wanted === 'stop' || wanted === 'off') && !flags.force) {
+      const shortage = parityShortage(await fetchReport(flags));
+      const remedy = 'raise the memory limit first, or add --force, which evicts keys or refuses growth';
+      if (shortage !== undefined) throw new DcacheError('STORE_FULL', `${shortage}: ${remedy}`);
+    }
     if (wanted !== undefined) {
       await callCluster(flags, (address, timeoutMs, dialer) =>
         callNode(address, 'setPersist', { persist: wanted }, timeoutMs, dialer),

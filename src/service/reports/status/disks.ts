@@ -69,3 +69,13 @@ export function durabilityObstacle({ nodes, clusterVersion }: ClusterReport): st
   }
   return undefined;
 }
+
+/** Says which nodes lack the memory for the parity that they have on disk, if any do (I212 d). */
+export function parityShortage({ nodes }: Pick<ClusterReport, 'nodes'>): string | undefined {
+  const short = nodes.flatMap(({ nodeId, ecc }) => {
+    const { parityDiskBytes = 0, parityDisk, roomBytes = Infinity } = ecc ?? {};
+    const missingBytes = Math.min(parityDiskBytes, parityDisk?.maxBytes ?? 0) - roomBytes;
+    return missingBytes > 0 ? `${nodeId} lacks ${formatBytes(missingBytes)}` : [];
+  });
+  return short.length === 0 ? undefined : `without a journal, parity is kept in memory, for which ${short.join(', ')}`;
+}

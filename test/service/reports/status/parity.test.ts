@@ -4,6 +4,7 @@ import { checkCluster } from '../../../../src/cli/doctor/cluster-checks.js';
 import { statusTable } from '../../../../src/cli/tables/status-table.js';
 import { NodeStatusResponse } from '../../../../src/net/grpc/generated/dcache/v1/cluster.js';
 import type { ClusterReport, NodeReport } from '../../../../src/service/reports/cluster-report.js';
+import { parityShortage } from '../../../../src/service/reports/status/disks.js';
 import { suggestReshape } from '../../../../src/service/reports/status/layout-advice.js';
 import { layoutSummaryOf } from '../../../../src/service/reports/status/layout.js';
 import { overviewOf } from '../../../../src/service/reports/status/overview.js';
@@ -154,4 +155,15 @@ test('a cluster that has grown is advised a wider code for its tolerance, but no
   };
   expect(commandsFor(3, 2)).toEqual(['dcache cluster reshape --k 8 --m 2', undefined]);
   expect(commandsFor(2, 1)).toEqual(['dcache cluster reshape --k 8 --m 2', 'dcache cluster reshape --k 4 --m 2']);
+});
+
+test('a node that has less room than parity on disk cannot do without its journal', () => {
+  const withRoom = (roomBytes: number | undefined, parity: Parity = ON_DISK): string | undefined => {
+    const [node] = withParity(THREE, parity).nodes;
+    return parityShortage({ nodes: [{ ...node!, ecc: { ...node!.ecc!, roomBytes } }] });
+  };
+  expect(withRoom(GIB / 2)).toBe('without a journal, parity is kept in memory, for which n1 lacks 512.0 MiB');
+  expect([withRoom(GIB), withRoom(undefined), withRoom(0, { ...ON_DISK, maxBytes: 0 })]).toEqual(
+    Array(3).fill(undefined),
+  );
 });
