@@ -102,13 +102,6 @@ export class MemoryShardDisk implements ShardDisk {
     return bytes;
   }
 
-  /** Flips bits of a slot. */
-  damage(slot: Slot, at: number, mask: number): void {
-    const bytes = Uint8Array.from(this.bytesAt(slot) ?? []);
-    bytes[at]! ^= mask;
-    this.put(slot, bytes);
-  }
-
   private put({ file, index }: Slot, bytes: Uint8Array): void {
     const slots = this.files.get(file) ?? [];
     slots[index] = bytes;

@@ -289,7 +289,7 @@ export class LocalGroup implements GroupPort {
       if (store !== undefined) indexBytes += store.index.heldBytes + store.table.overheadBytes;
       requests += this.services[position]?.requests ?? 0;
     }
-    const diskBytes = replica.parity && bytes - replica.parity.cache.countedPartOf(bytes);
+    const diskBytes = replica.parity && bytes - replica.parity.countedBytes;
     return { group, bytes, ...(diskBytes && { diskBytes }), indexBytes, requests };
   }
 
@@ -321,9 +321,7 @@ export class LocalGroup implements GroupPort {
     let bytes = positionReserveBytes(this.stores.length, unitBytes);
     // That estimate has one unit for each grant, which is its minimum.
     if (replica.parity !== undefined)
-      bytes +=
-        replica.parity.cache.countedPartOf(replica.parity.totalBytes) +
-        this.stores.length * (defaultGrantBytes - unitBytes);
+      bytes += replica.parity.countedBytes + this.stores.length * (defaultGrantBytes - unitBytes);
     for (const { table, index } of this.stores)
       bytes += index.heldBytes + (position === undefined ? 0 : table.chargedBytes);
     return movedShare * bytes;

@@ -65,11 +65,7 @@ export function writableOf(
  * evicting the keys with a TTL.
  */
 function reclaimableBytesOf(replica: LocalGroup['replica'], policy: EvictionPolicy): number {
-  let [heldBytes, writtenBytes, keptBytes] = [
-    replica.parity?.cache.countedPartOf(replica.parity.totalBytes) ?? 0,
-    0,
-    0,
-  ];
+  let [heldBytes, writtenBytes, keptBytes] = [replica.parity?.countedBytes ?? 0, 0, 0];
   for (let position = 0; position < LIMITS.maxDataPositions; position++) {
     const state = replica.state(position);
     if (state === undefined) continue;

@@ -80,8 +80,7 @@ export function resyncNeedOf(
   }
   if (longest === undefined) return undefined;
   const awaitedBytes = parity?.cache.countedGrowthOf(missingBytes) ?? missingBytes;
-  const heldBytes =
-    parity?.cache.countedPartOf(parity.totalBytes) ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
+  const heldBytes = parity?.countedBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
   return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
 }
 

@@ -118,6 +118,11 @@ export class ParityShards implements ShardOwner {
     return this.totalBytes - this.diskBytes;
   }
 
+  /** The part of all shards that the memory limit counts (I212). */
+  get countedBytes(): number {
+    return this.cache.countedPartOf(this.totalBytes);
+  }
+
   /** The memory of the bookkeeping objects, excluding the shards. */
   get overheadBytes(): number {
     return this.stripes.size * STRIPE_OBJECT_BYTES;

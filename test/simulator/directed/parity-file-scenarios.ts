@@ -1,6 +1,5 @@
 /** Changes, reads and damages parity shards that are on disk (docs/internals/parity-on-disk.md, I210 to I212). */
 import { assert } from '../../../src/base/assert.js';
-import type { StoredCopy } from '../../../src/core/replication/paging/shard-slots.js';
 import type { MemoryShardDisk } from '../../support/memory-shard-disk.js';
 import { runOn } from '../queues/queue-node.js';
 import type { Parameters } from '../scenario/parameters.js';
@@ -27,12 +26,6 @@ function untilStored(sim: Director, holders = [P, Q]): Promise<void> {
 async function store(sim: Director): Promise<void> {
   await load(sim);
   await untilStored(sim);
-}
-
-function copyAt(sim: Director, position: number, stripe: number): StoredCopy {
-  const stored = replicaAt(sim, position).parity?.contentOf(stripe)?.shard.stored;
-  assert(stored !== undefined, 'the shard is on disk');
-  return stored;
 }
 
 /** Tries to rebuild the first segment of B, as the search for lost segments does. */
@@ -63,24 +56,6 @@ function failReadsAt(node: 'own' | 'other', fault: 'unreadable' | Error): Scenar
       files.faultOf = () => undefined;
       disk.hangsFlushes = false;
       await expectLoaded(sim, 'the shards serve again');
-    },
-  ];
-}
-
-function repairOf(damage: (files: MemoryShardDisk, copy: StoredCopy) => void): Scenario {
-  return [
-    ON_DISK,
-    async (sim) => {
-      await store(sim);
-      const { parity } = replicaAt(sim, P);
-      const files = filesAt(sim, P);
-      const before = parity?.contentOf(1)?.shard;
-      const copy = copyAt(sim, P, 1);
-      damage(files, copy);
-      const isReplaced = (): boolean => parity?.contentOf(1)?.shard !== before && owedCount(sim) === 0;
-      await sim.until('I210 b: the shard is repaired', () => (sim.plane(holder(sim, P)).scrub(), isReplaced()), 200);
-      files.faultOf = () => undefined;
-      await expectSurvival(sim, 'the repaired shard rebuilds the stripe');
     },
   ];
 }
@@ -187,17 +162,40 @@ export const PARITY_FILE_SCENARIOS: Record<string, Scenario> = {
   'the other parity holder cannot read its shards': failReadsAt('other', new Error('EMFILE')),
   'the volume of a parity holder is detached': failReadsAt('other', 'unreadable'),
 
-  'a parity file has a bad sector': repairOf((files, { file, index }) => {
-    files.faultOf = (slot) => (slot.file === file && slot.index === index ? 'unreadable' : undefined);
-  }),
-  'a parity file returns wrong bytes': repairOf((files, copy) => {
-    const read = files.read.bind(files);
-    files.read = async (slot, offset, target) => {
-      const outcome = await read(slot, offset, target);
-      if (slot === copy) target[7]! ^= 1;
-      return outcome;
-    };
-  }),
+  'a scrub meets a bad sector of a parity file': [
+    ON_DISK,
+    async (sim) => {
+      await store(sim);
+      const { parity } = replicaAt(sim, P);
+      const before = parity?.contentOf(1)?.shard;
+      const files = filesAt(sim, P);
+      files.faultOf = (slot) => (slot === before?.stored ? 'unreadable' : undefined);
+      const isRepaired = (): boolean => {
+        sim.plane(holder(sim, P)).scrub();
+        return parity?.contentOf(1)?.shard !== before && owedCount(sim) === 0;
+      };
+      await sim.until('I210 b: the shard is repaired', isRepaired, 200);
+      await expectSurvival(sim, 'the repaired shard rebuilds the stripe');
+    },
+  ],
+
+  'a write-back reads wrong bytes': [
+    ON_DISK,
+    async (sim) => {
+      await store(sim);
+      const plug = logPlug(sim);
+      const files = filesAt(sim, P);
+      const { shard } = replicaAt(sim, P).parity!.contentOf(plug.number)!;
+      const [read, { stored }] = [files.read.bind(files), shard];
+      files.read = async (slot, offset, target) => {
+        const outcome = await read(slot, offset, target);
+        if (slot === stored) target[7]! ^= 1;
+        return outcome;
+      };
+      await sim.until('I210 b: the shard is reset and repaired', () => shard.isGone && owedCount(sim) === 0);
+      await expectSurvival(sim, 'the repaired shard rebuilds the stripe');
+    },
+  ],
 
   'reads of parity hang': [
     ON_DISK,

@@ -173,11 +173,6 @@ export class ValueDirs {
     this.check(folder);
   }
 
-  /** Allows a scenario to damage the parity files of that node. */
-  expectDamage(machine: SimDisk): void {
-    this.of(machine).isDamaged = true;
-  }
-
   wipe(machine: SimDisk): void {
     const folder = this.of(machine);
     folder.files = new ValueFiles();

@@ -403,8 +403,8 @@ export const ECC_MUTATIONS = [
     name: 'fold-of-another-position',
     breaks: 'I8: a segment is folded as of its own position',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'this.xorInto(position, segment, stripe.block);',
-    put: 'this.xorInto(checksum % 5 === 0 ? 0 : position, segment, stripe.block);',
+    find: 'this.xorInto(position, segment, stripe.shard);',
+    put: 'this.xorInto(checksum % 5 === 0 ? 0 : position, segment, stripe.shard);',
   },
   {
     name: 'expiry-without-a-command',
@@ -434,8 +434,8 @@ export const ECC_MUTATIONS = [
     scenario: 'no node outside its groups can replace a dead one',
     breaks: 'a vacant position goes to a node that has none in the group',
     file: 'src/core/cluster/placement/position-assignment.ts',
-    find: 'if (group.holders.includes(nodeId) || holds',
-    put: 'if (holds',
+    find: 'if (group.holders.includes(nodeId) || totalOf',
+    put: 'if (totalOf',
   },
   {
     name: 'groups-over-the-first-nodes-only',

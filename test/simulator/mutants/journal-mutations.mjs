@@ -90,7 +90,7 @@ export const JOURNAL_MUTATIONS = [
     scenario: 'a parity shard changes while its image is written',
     breaks: 'I31: an image is of one moment',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'shard.loan?.detach();',
+    find: 'block.loan?.detach();',
     put: '',
   },
   {
@@ -144,7 +144,7 @@ export const JOURNAL_MUTATIONS = [
     scenario: 'a disk hangs under a write',
     breaks: 'I38: an overdue flush is a failed disk',
     file: 'src/actors/ecc/disk/checkpoints.ts',
-    find: 'if (journal !== undefined) this.watch.check(journal, deps.scheduler.nowMs());',
+    find: 'else this.watch.check(journal, deps.scheduler.nowMs());',
     put: '',
   },
   {

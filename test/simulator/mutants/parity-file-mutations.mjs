@@ -39,7 +39,7 @@ export const PARITY_FILE_MUTATIONS = [
   {
     name: 'load-is-not-verified',
     breaks: 'I210 b: a load is verified',
-    scenario: 'a parity file returns wrong bytes',
+    scenario: 'a write-back reads wrong bytes',
     file: READS,
     find: 'hashBytes(block.bytes, shard.sizeBytes, 0) === stored.hash',
     put: 'hashBytes !== undefined',

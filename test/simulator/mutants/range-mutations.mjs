@@ -33,7 +33,7 @@ export const RANGE_MUTATIONS = [
     breaks: 'I58 b: a holder refuses a range of a shard that has changed',
     scenario: 'a stripe is cleaned and reused during a range read',
     file: RANGE_READS,
-    find: ' && shard.checksum === range.checksum',
+    find: ' && segment.checksum === range.checksum',
     put: '',
   },
   {
