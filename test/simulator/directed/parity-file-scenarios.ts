@@ -186,6 +186,7 @@ export const PARITY_FILE_SCENARIOS: Record<string, Scenario> = {
       const plug = logPlug(sim);
       const files = filesAt(sim, P);
       const { shard } = replicaAt(sim, P).parity!.contentOf(plug.number)!;
+      const onRepaired = sim.ecc.oracle.markCorrupt(holder(sim, P));
       const [read, { stored }] = [files.read.bind(files), shard];
       files.read = async (slot, offset, target) => {
         const outcome = await read(slot, offset, target);
@@ -193,6 +194,7 @@ export const PARITY_FILE_SCENARIOS: Record<string, Scenario> = {
         return outcome;
       };
       await sim.until('I210 b: the shard is reset and repaired', () => shard.isGone && owedCount(sim) === 0);
+      onRepaired();
       await expectSurvival(sim, 'the repaired shard rebuilds the stripe');
     },
   ],

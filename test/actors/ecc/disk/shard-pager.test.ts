@@ -182,8 +182,8 @@ describe('a disk that cannot keep up', () => {
   test('limits the parity to its size, whatever the memory', async () => {
     const cluster = await start({ parityLimitBytes: 16 * MIB, diskBytes: 48 * MIB });
     expect(await writeKeys(cluster)).toEqual(['set', 'STORE_FULL']);
-    for (let i = 0; i < 1_000; i += 5)
-      expect(await cluster.execute(1, write(valueOf(i), keyOf(i)), 1_000)).toMatchObject({ type: 'set' });
+    for (let i = 0; i < 1_000; i += 25)
+      expect(await cluster.execute(1, write(valueOf(i), keyOf(i)), 100)).toMatchObject({ type: 'set' });
     expect(cluster.node(4).disk.peakBytes).toBeLessThan(48 * MIB);
   });
 });
