@@ -7,7 +7,7 @@ const MIB = 1024 ** 2;
 /** The cache for the parity shards on disk, per node or worker. It counts towards the memory limit. */
 export const PARITY_CACHE_BYTES = 32 * MIB;
 /** The first shards of a parity position are small, and stay in memory. */
-const SMALL_SHARDS_BYTES = 2.3 * MIB;
+const SMALL_SHARDS_BYTES = 0.3 * MIB;
 
 export function keepsParityOnDisk(persist: string | undefined): boolean {
   return persist === 'everysec' || persist === 'always';

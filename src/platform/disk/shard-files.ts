@@ -60,7 +60,7 @@ export class ShardFiles implements ShardDisk {
     const handle = await open(this.pathOf(file), 'r+');
     const { sizeBytes, links } = await this.add(file, handle, true);
     if (links > 1) this.shared.set(file, this.shareCount);
-    return Math.floor(sizeBytes / SLOT_BYTES);
+    return Math.ceil(sizeBytes / SLOT_BYTES);
   }
 
   isShared(file: number): boolean {
@@ -129,7 +129,7 @@ export class ShardFiles implements ShardDisk {
   private async writeTo(number: number, writes: readonly ShardWrite[]): Promise<void> {
     const { guard, needed, path } = this.deps;
     const file = this.files.get(number) ?? (await this.create(number));
-    const endBytes = (Math.max(...writes.map(({ stored }) => stored.index)) + 1) * SLOT_BYTES;
+    const endBytes = Math.max(...writes.map(({ stored, bytes }) => stored.index * SLOT_BYTES + bytes.length));
     if (endBytes > file.sizeBytes) await guard.claim(endBytes - file.sizeBytes, 'image');
     // After a failure no write may still be running, because its slot is handed out again.
     const outcomes = await Promise.allSettled(

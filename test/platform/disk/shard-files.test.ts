@@ -11,7 +11,7 @@ let folder: ValueFolder;
 beforeEach(async () => {
   dir = mkdtempSync(join(tmpdir(), 'dcache-parity-'));
   folder = new ValueFolder(dir);
-  const slots = [0, 2].map((index) => ({ file: 1, index, hash: 0 }));
+  const slots = [0, 2].map((index) => ({ file: 1, index, sizeBytes: REGION_BYTES, hash: 0 }));
   await folder.shards.write(
     slots.map((stored) => ({ stored, bytes: new Uint8Array(REGION_BYTES).fill(stored.index + 1) })),
   );

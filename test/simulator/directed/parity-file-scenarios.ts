@@ -127,7 +127,7 @@ export const PARITY_FILE_SCENARIOS: Record<string, Scenario> = {
     async (sim) => {
       await store(sim);
       const planes = [P, Q].map((position) => sim.plane(holder(sim, position)));
-      const hasImage = ({ proc }: (typeof planes)[number]): boolean => proc.memory!.shards.slots.countOfImage(0) > 0;
+      const hasImage = ({ proc }: (typeof planes)[number]): boolean => proc.memory!.shards.slots.bytesOfImage(0) > 0;
       await sim.until('the images refer to slots', () => sim.fill(A).then(() => planes.every(hasImage)));
       for (const { disk } of planes) disk.hungImages.add(0);
       for (let round = 0; round < 3; round++) await load(sim);

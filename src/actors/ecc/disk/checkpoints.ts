@@ -561,7 +561,7 @@ export class Checkpoints {
 
   /** Has the images replaced that refer to slots, which may be damaged, or needed for other shards. */
   private renewParityImages(): void {
-    for (const group of this.groups.values()) group.isIncomplete ||= this.deps.cache.slots.countOfImage(group.id) > 0;
+    for (const group of this.groups.values()) group.isIncomplete ||= this.deps.cache.slots.bytesOfImage(group.id) > 0;
   }
 
   private onDiskHealthy(): void {

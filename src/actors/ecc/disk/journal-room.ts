@@ -76,8 +76,7 @@ export class JournalRoom {
     const { cache } = this.deps;
     const [bytes, storedBytes] = [this.deps.bytesOf(id), this.deps.storedBytesOf(id)];
     // Only a new image frees the slots of shards that are gone.
-    const keptBytes = cache.slots.countOfImage(id) * cache.rules.minShardBytes;
-    if (keptBytes > 2 * (bytes + storedBytes + cache.rules.cacheBytes)) return this.fits(id);
+    if (cache.slots.bytesOfImage(id) > 2 * (bytes + storedBytes + cache.rules.cacheBytes)) return this.fits(id);
     const share = storedBytes === 0 ? 1 : Math.max(MIN_JOURNAL_SHARE, bytes / (bytes + storedBytes));
     const holdsFiles = firstFile < journal.file;
     const isExceeded = this.isExceededBy(journal);

@@ -260,7 +260,7 @@ export class ShardPager {
       const [block, { version }] = [shard.block!, shard];
       cache.pool.pin(block);
       const slot = cache.slots.allocate(cache.rules.slotsPerFile, this.isWritable);
-      const stored = { ...slot, hash: hashBytes(block.bytes, shard.sizeBytes, 0) };
+      const stored = { ...slot, sizeBytes: shard.sizeBytes, hash: hashBytes(block.bytes, shard.sizeBytes, 0) };
       return { shard, version, block, stored, bytes: block.bytes };
     });
     const bytes = whole.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

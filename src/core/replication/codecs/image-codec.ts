@@ -245,7 +245,8 @@ class ImageReader {
     if (reader.remaining === 0) return;
     yield* readListPaced(reader, () => {
       const number = reader.varint();
-      const stored = { file: reader.varint(), index: reader.varint(), hash: reader.int32() };
+      const sizeBytes = this.memory.layout.sizeBytes(number);
+      const stored = { file: reader.varint(), index: reader.varint(), sizeBytes, hash: reader.int32() };
       this.addShard(number, readContributions(reader), readList(reader, () => reader.int32(), 1)[0], stored);
     });
   }

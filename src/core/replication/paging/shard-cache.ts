@@ -13,14 +13,14 @@ import { ShardSlots, type StoredCopy } from './shard-slots.js';
 export interface PagingRules {
   /** The memory that is set aside for the shards that may be on disk. */
   readonly cacheBytes: number;
-  /** Smaller shards stay in memory, because each would take a whole slot. */
+  /** Smaller shards stay in memory. Each would leave a hole in most of its slot, and they add up to little. */
   readonly minShardBytes: number;
   readonly slotsPerFile: number;
 }
 
 export const PAGING_RULES: PagingRules = {
   cacheBytes: PARITY_CACHE_BYTES,
-  minShardBytes: REGION_BYTES,
+  minShardBytes: REGION_BYTES / 4,
   slotsPerFile: 1024,
 };
 

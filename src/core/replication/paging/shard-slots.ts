@@ -11,6 +11,7 @@ export interface Slot {
 
 /** A flushed copy of a shard. */
 export interface StoredCopy extends Slot {
+  readonly sizeBytes: number;
   readonly hash: number;
 }
 
@@ -22,6 +23,11 @@ interface SlotFile {
   searchFrom: number;
 }
 
+interface KeptImage {
+  readonly slots: readonly Slot[];
+  readonly bytes: number;
+}
+
 /** A file is drained once the free slots before it are this many times the used ones. */
 const SPARSE_FACTOR = 2;
 
@@ -29,7 +35,7 @@ export class ShardSlots {
   /** The files in ascending order. */
   private readonly files = new Map<number, SlotFile>();
   /** For each group, the slots of the images that its file may hold, oldest first. */
-  private readonly images = new Map<number, (readonly Slot[])[]>();
+  private readonly images = new Map<number, KeptImage[]>();
   private nextFile = 1;
 
   get hasFiles(): boolean {
@@ -78,19 +84,20 @@ export class ShardSlots {
    * Keeps the slots of an image that is about to become its group's file. A removal has none.
    * @returns The function to call once the file has changed, which releases the slots of the earlier images.
    */
-  replaceImage(group: number, slots: readonly Slot[]): () => void {
-    const image = slots.map((slot) => this.retain(slot));
+  replaceImage(group: number, copies: readonly StoredCopy[]): () => void {
+    const bytes = copies.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const image = { slots: copies.map((copy) => this.retain(copy)), bytes };
     const kept = this.images.get(group) ?? [];
     this.images.set(group, kept);
     kept.push(image);
     return () => {
-      for (const earlier of kept.splice(0, kept.indexOf(image))) for (const slot of earlier) this.release(slot);
+      for (const earlier of kept.splice(0, kept.indexOf(image))) for (const slot of earlier.slots) this.release(slot);
     };
   }
 
-  /** Returns the number of slots of the group's newest image. */
-  countOfImage(group: number): number {
-    return this.images.get(group)?.at(-1)?.length ?? 0;
+  /** Returns the size of the stored copies of the group's newest image. */
+  bytesOfImage(group: number): number {
+    return this.images.get(group)?.at(-1)?.bytes ?? 0;
   }
 
   /** Forgets the files that nothing refers to, and returns them for removal. Their numbers are not used again. */

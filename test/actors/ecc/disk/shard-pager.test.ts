@@ -88,7 +88,7 @@ describe('a node with a journal', () => {
     await writeKeys(cluster);
     await writeKeys(cluster, 1_000);
     const { values } = cluster.node(4);
-    expect(cacheOf(cluster).slots.countOfImage(0)).toBeGreaterThan(50);
+    expect(cacheOf(cluster).slots.bytesOfImage(0)).toBeGreaterThan(12 * MIB);
     expect(values.images.get(0)!.length).toBeLessThan(6 * MIB);
     await killAll(cluster);
     await cluster.scheduler.advance(1_000);

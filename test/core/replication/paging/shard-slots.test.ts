@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { ShardSlots, type Slot } from '../../../../src/core/replication/paging/shard-slots.js';
+import { ShardSlots, type Slot, type StoredCopy } from '../../../../src/core/replication/paging/shard-slots.js';
 
 const SLOTS_PER_FILE = 2;
 const always = (): boolean => true;
-const take = (slots: ShardSlots, count: number, isWritable: (file: number) => boolean = always): Slot[] =>
-  Array.from({ length: count }, () => slots.allocate(SLOTS_PER_FILE, isWritable));
+const take = (slots: ShardSlots, count: number, isWritable: (file: number) => boolean = always): StoredCopy[] =>
+  Array.from({ length: count }, () => ({ ...slots.allocate(SLOTS_PER_FILE, isWritable), sizeBytes: 4_096, hash: 0 }));
 const names = (slots: readonly Slot[]): string => slots.map(({ file, index }) => `${file}.${index}`).join(' ');
 
 test('the first free slot of a writable file is taken', () => {
@@ -18,7 +18,7 @@ test('the first free slot of a writable file is taken', () => {
 
 test('an image keeps its slots until a later one has replaced it, also after a replacement of unknown outcome', () => {
   const slots = new ShardSlots();
-  const [first, second, third] = take(slots, 3) as [Slot, Slot, Slot];
+  const [first, second, third] = take(slots, 3) as [StoredCopy, StoredCopy, StoredCopy];
   slots.replaceImage(0, [first])();
   slots.replaceImage(0, [second]);
   const onReplaced = slots.replaceImage(0, [third]);
