@@ -10,13 +10,14 @@
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { type Group, type GroupMember, sameMember } from '../../core/cluster/map/cluster-map.js';
 import { type ErasureCode, hasPosition, type PositionSet, withPosition } from '../../core/erasure/erasure-code.js';
-import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../../core/recovery/range-code.js';
+import { xorWords } from '../../core/erasure/xor-words.js';
+import { addTerm, isVerified, planRange, type RangeSource } from '../../core/recovery/range-code.js';
 import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../core/replication/codecs/range-codec.js';
 import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../core/replication/messages.js';
-import { readTerm } from '../../core/replication/paging/shard-terms.js';
 import type { Replica } from '../../core/replication/replica.js';
 import type { PartitionStore } from '../../core/store/segments/partition-store.js';
 import type { Segment } from '../../core/store/segments/segment.js';
+import { readTerm } from './shard-terms.js';
 
 /** After this time without a reply, other shards are tried. */
 const SLOW_MS = 100;

@@ -12,6 +12,7 @@
 import { type ErasureCode, hasPosition, type PositionSet, positionsOf } from '../erasure/erasure-code.js';
 import { solveRebuild } from '../erasure/solver.js';
 import type { XorProgram } from '../erasure/xor-program.js';
+import { xorWords } from '../erasure/xor-words.js';
 import { LINE_WORDS, sumOfLine } from '../store/segments/line-sums.js';
 
 /** A shard that contributes a term. */
@@ -126,10 +127,4 @@ export function isVerified(
   if (checked === words) return true;
   xorWords(decoded, at + checked, words - checked, EDGES, LINE_WORDS);
   return (sumOfLine(EDGES, LINE_WORDS) ^ (margins >>> 16)) === sums[line + 1];
-}
-
-/** XORs `count` words of `source`, as far as they exist, into `target`. */
-export function xorWords(source: Int32Array, start: number, count: number, target: Int32Array, at: number): void {
-  const end = Math.min(start + count, source.length);
-  for (let from = start, to = at; from < end; from++, to++) target[to] = (target[to] ?? 0) ^ (source[from] ?? 0);
 }

@@ -48,7 +48,7 @@ export const PARITY_FILE_MUTATIONS = [
     name: 'term-without-the-block',
     breaks: 'I210: a term has both parts of a shard',
     scenario: 'records are decoded from shards that are partly on disk',
-    file: 'src/core/replication/paging/shard-terms.ts',
+    file: 'src/actors/recovery/shard-terms.ts',
     find: 'block === undefined ? 0 :',
     put: 'block === undefined || stored !== undefined ? 0 :',
   },

@@ -3,10 +3,9 @@
  * (docs/internals/parity-on-disk.md, I210). Changes are linear, so they need only the block. The module is pure.
  */
 import { assert } from '../../../base/assert.js';
-import { xorWords } from '../../recovery/range-code.js';
-import { type Block, clearBlock } from '../../store/segments/slab-pool.js';
-import type { ShardCache } from './shard-cache.js';
-import type { StoredCopy } from './shard-slots.js';
+import { xorWords } from '../../erasure/xor-words.js';
+import { type Block, clearBlock, type SlabPool } from '../../store/segments/slab-pool.js';
+import type { ShardSlots, StoredCopy } from './shard-slots.js';
 
 /** The parity position to which a shard belongs, except while it is part of an image. */
 export interface ShardOwner {
@@ -16,6 +15,18 @@ export interface ShardOwner {
   catchUp(number: number): void;
   /** Frees a shard whose stored copy is unusable. */
   onDamaged(number: number): void;
+}
+
+/** The part of ShardCache that follows the shards. */
+export interface ShardRegistry {
+  readonly pool: SlabPool;
+  readonly slots: ShardSlots;
+  /** Called when a shard has been created (1) or freed (-1). */
+  onShard(shard: CachedShard, change: 1 | -1): void;
+  /** Called when a shard's block has been used, added or freed. */
+  onUsed(shard: CachedShard): void;
+  /** Called when a shard is about to get, change or lose its stored copy. */
+  onMoved(shard: CachedShard, fromFile: number | undefined, toFile: number | undefined): void;
 }
 
 /** The terms whose XOR is a shard. */
@@ -35,10 +46,10 @@ export class CachedShard {
   isLoaded = false;
   /** It rises with each change, so that a write-back can tell whether its copy is still current. */
   version = 0;
-  private readonly cache: ShardCache;
+  private readonly cache: ShardRegistry;
 
   /** Takes ownership of the block, and a new reference to the slot. Without either, the shard is all zeros. */
-  constructor(cache: ShardCache, number: number, sizeBytes: number, { block, stored }: ShardParts) {
+  constructor(cache: ShardRegistry, number: number, sizeBytes: number, { block, stored }: ShardParts) {
     this.cache = cache;
     this.number = number;
     this.sizeBytes = sizeBytes;

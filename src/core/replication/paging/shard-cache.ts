@@ -7,7 +7,7 @@ import { assert } from '../../../base/assert.js';
 import { REGION_BYTES } from '../../../base/limits.js';
 import { PARITY_CACHE_BYTES } from '../../cluster/parity-memory.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import type { CachedShard } from './cached-shard.js';
+import type { CachedShard, ShardRegistry } from './cached-shard.js';
 import { ShardSlots, type StoredCopy } from './shard-slots.js';
 
 export interface PagingRules {
@@ -45,7 +45,7 @@ export interface ShardReader {
 const NO_DISK = 'a shard is on disk only if the node has a pager';
 const NO_READER: ShardReader = { load: () => assert(false, NO_DISK), readRanges: () => assert(false, NO_DISK) };
 
-export class ShardCache {
+export class ShardCache implements ShardRegistry {
   readonly pool: SlabPool;
   readonly rules: PagingRules;
   readonly slots = new ShardSlots();
@@ -140,14 +140,12 @@ export class ShardCache {
     return this.byFile.get(file) ?? [];
   }
 
-  /** Called when a shard has been created (1) or freed (-1). Only CachedShard calls this method and the next two. */
   onShard({ sizeBytes }: CachedShard, change: 1 | -1): void {
     if (sizeBytes < this.rules.minShardBytes) return;
     this.totalBytes += change * sizeBytes;
     this.recount();
   }
 
-  /** Called when a shard's block has been used, added or freed. */
   onUsed(shard: CachedShard): void {
     if (shard.sizeBytes < this.rules.minShardBytes) return;
     const wasResident = this.resident.delete(shard);

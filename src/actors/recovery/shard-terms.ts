@@ -2,11 +2,11 @@
  * Computes the term of a parity shard for a range read (docs/internals/recovery.md, I58). Terms and their margins are
  * linear, so those of the block and of the stored copy are added (I210).
  */
-import { hasPosition } from '../../erasure/erasure-code.js';
-import { addTerm, type Term } from '../../recovery/range-code.js';
-import { LINE_WORDS } from '../../store/segments/line-sums.js';
-import type { CachedShard } from './cached-shard.js';
-import type { ShardReader, StoredRange } from './shard-cache.js';
+import { hasPosition } from '../../core/erasure/erasure-code.js';
+import { LINE_WORDS } from '../../core/store/segments/line-sums.js';
+import type { CachedShard } from '../../core/replication/paging/cached-shard.js';
+import type { ShardReader, StoredRange } from '../../core/replication/paging/shard-cache.js';
+import { addTerm, type Term } from '../../core/recovery/range-code.js';
 
 /**
  * XORs the term of the shard as it is now into `target` at `at`. `done` gets its margins, or undefined if the disk does
