@@ -2,6 +2,7 @@
  * Defines the only two byte operations of erasure coding, XOR and copy, as an interface. This module implements them in
  * plain TypeScript, and the codec pool substitutes the native addon. All kernels produce identical bytes.
  */
+import { xorWords } from './xor-words.js';
 
 /** A shard or scratch memory as a kernel sees it. It borrows the bytes, so create one per call. */
 export class Block {
@@ -56,7 +57,7 @@ export const loopKernel: XorKernel = {
   xor(source, sourceOffset, target, targetOffset, sizeBytes) {
     const [sourceWords, targetWords] = [source.words, target.words];
     if (sourceWords !== null && targetWords !== null && ((sourceOffset | targetOffset | sizeBytes) & 3) === 0) {
-      xorWords(sourceWords, sourceOffset >>> 2, targetWords, targetOffset >>> 2, sizeBytes >>> 2);
+      xorWords(sourceWords, sourceOffset >>> 2, sizeBytes >>> 2, targetWords, targetOffset >>> 2);
     } else {
       xorBytes(source.bytes, sourceOffset, target.bytes, targetOffset, sizeBytes);
     }
@@ -70,20 +71,6 @@ export const loopKernel: XorKernel = {
     }
   },
 };
-
-/** XORs four words per loop iteration, which is twice as fast as one. */
-function xorWords(source: Int32Array, sourceIndex: number, target: Int32Array, targetIndex: number, count: number) {
-  let s = sourceIndex;
-  let t = targetIndex;
-  const end = sourceIndex + count;
-  for (; s + 3 < end; s += 4, t += 4) {
-    target[t] = (target[t] ?? 0) ^ (source[s] ?? 0);
-    target[t + 1] = (target[t + 1] ?? 0) ^ (source[s + 1] ?? 0);
-    target[t + 2] = (target[t + 2] ?? 0) ^ (source[s + 2] ?? 0);
-    target[t + 3] = (target[t + 3] ?? 0) ^ (source[s + 3] ?? 0);
-  }
-  for (; s < end; s++, t++) target[t] = (target[t] ?? 0) ^ (source[s] ?? 0);
-}
 
 function xorBytes(source: Uint8Array, sourceIndex: number, target: Uint8Array, targetIndex: number, count: number) {
   for (let i = 0; i < count; i++) {
