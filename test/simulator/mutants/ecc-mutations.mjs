@@ -269,7 +269,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I8: a segment is folded into an empty position only',
     file: 'src/core/replication/parity-shards.ts',
     find: 'this.record(number, stripe, position, checksum);',
-    put: 'this.record(number, stripe, position, checksum); if (checksum % 3 === 0) this.codec.fold(position, segment, this.parityIndex, stripe.block.bytes);',
+    put: 'this.record(number, stripe, position, checksum); if (checksum % 3 === 0) this.codec.fold(position, segment, this.parityIndex, stripe.shard.change().bytes);',
   },
   {
     name: 'segment-taken-out-of-order',

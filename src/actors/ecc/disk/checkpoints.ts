@@ -89,6 +89,7 @@ export class Checkpoints {
   private readonly groups = new Map<number, PersistedGroup>();
   private readonly watch: DiskWatch;
   private readonly space: JournalRoom;
+  private readonly parity: { room: DiskRoom } = { room: 'ample' };
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
   private isContinued = false;
@@ -257,7 +258,7 @@ export class Checkpoints {
       group = new PersistedGroup(id, {
         journal: () => this.journal,
         room: () => this.room,
-        parityRoom: () => (this.room === 'behind' && this.pager.isBehind ? 'behind' : 'ample'),
+        parity: this.parity,
         headOf: (of) => this.headOf(of),
       });
       this.groups.set(id, group);
@@ -421,7 +422,9 @@ export class Checkpoints {
   private updateRoom(): void {
     const { journal, deps } = this;
     const ofJournal = journal === undefined ? 'ample' : this.space.roomOf(journal);
-    const found = this.pager.isBehind ? 'behind' : ofJournal;
+    const isBehind = this.pager.isBehind && deps.features().parityOnDisk;
+    this.parity.room = isBehind ? 'behind' : 'ample';
+    const found = isBehind ? 'behind' : ofJournal;
     if (found === this.room || (found !== 'ample' && !deps.features().writtenJournals)) return;
     if (found === 'full') deps.logger.error({}, 'the disk has no room for the journal: writes are refused');
     else if (this.room === 'full' && ofJournal !== 'full')

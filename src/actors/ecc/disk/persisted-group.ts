@@ -23,8 +23,8 @@ export interface NextImage {
 interface PersistedGroupDeps {
   journal(): Journal | undefined;
   room(): DiskRoom;
-  /** Returns the room for parity alone, which a learner needs before the journal covers it. */
-  parityRoom(): DiskRoom;
+  /** The room for parity alone, which a learner needs before the journal covers it. Every write reads it. */
+  readonly parity: { readonly room: DiskRoom };
   headOf(group: Group): ImageHead | undefined;
 }
 
@@ -73,7 +73,7 @@ export class PersistedGroup implements GroupJournal {
   }
 
   get room(): DiskRoom {
-    return this.logs.length > 0 ? this.deps.room() : this.deps.parityRoom();
+    return this.logs.length > 0 ? this.deps.room() : this.deps.parity.room;
   }
 
   get areDiscardsFlushed(): boolean {
