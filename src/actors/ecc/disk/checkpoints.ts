@@ -127,10 +127,10 @@ export class Checkpoints {
     return this.watch.failure ?? this.pager.failure;
   }
 
-  /** Where the setting puts parity, or undefined while that is unknown. */
+  /** Where the setting puts parity, or undefined while that is unknown, or parity stays in memory anyway. */
   get parityPlace(): ParityPlace | undefined {
     if (this.flushMode !== undefined) return this.deps.features().parityOnDisk ? 'disk' : undefined;
-    return this.deps.isUpToDate() ? 'memory' : undefined;
+    return this.pager.place === 'disk' && this.deps.isUpToDate() ? 'memory' : undefined;
   }
 
   /**
