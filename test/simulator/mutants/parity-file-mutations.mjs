@@ -8,6 +8,7 @@ export const PARITY_FILE_MUTATIONS = [
   {
     name: 'changed-shard-counts-as-written',
     breaks: 'I210 a: a block is freed only for a copy of the same bytes',
+    scenario: 'a shard changes while it is written back',
     file: PAGER,
     find: ' && shard.version === version',
     put: ' && !shard.isGone && version >= 0',
