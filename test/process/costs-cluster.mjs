@@ -48,6 +48,9 @@ export async function startCluster(folder, dist, options = {}) {
   const [socket, clusterSocket] = ports.slice(0, 2).map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
   // This command needs the newest cluster version.
   while ((await ask(socket, 'HTTL', 'key', 'FIELDS', '1', 'field')).startsWith('-')) await sleep(50);
+  // Under the profiler every request is slow on a slow machine, and its entry in the slow log would be counted.
+  const reply = await ask(socket, 'CONFIG', 'SET', 'slowlog-log-slower-than', '60000000');
+  if (reply !== '+OK\r\n') throw new Error(reply);
   const tags = {};
   for (let i = 0; tags.local === undefined || tags.forwarded === undefined; i++)
     tags[(await ask(clusterSocket, 'GET', `{${i}}`)).startsWith('-MOVED') ? 'forwarded' : 'local'] ??= `{${i}}`;
