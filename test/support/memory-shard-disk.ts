@@ -73,11 +73,13 @@ export class MemoryShardDisk implements ShardDisk {
       if (this.shared.has(stored.file)) throw new Error('I211 c: a file with a second name is written');
       if (this.bytesAt(stored) !== undefined) this.put(stored, new Uint8Array(bytes.length).fill(GARBAGE));
     }
+    // The operating system may take the bytes before the caller changes them.
+    const taken = writes.map(({ stored, bytes }) => ({ stored, bytes: Uint8Array.from(bytes) }));
     const step = (): boolean => {
       if (this.hangs === 'writes') return false;
       if (this.failsWrites) throw new Error('EIO: i/o error');
       this.operations.requireSpace(addedBytes);
-      for (const { stored, bytes } of writes) this.put(stored, Uint8Array.from(bytes));
+      for (const { stored, bytes } of taken) this.put(stored, bytes);
       this.counts.writtenBytes += total;
       return true;
     };

@@ -89,6 +89,23 @@ export const PARITY_FILE_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a shard changes after it has been loaded': [
+    ON_DISK,
+    async (sim) => {
+      await store(sim);
+      // A write that hangs keeps the loaded shards in memory.
+      filesAt(sim, P).hangs = 'writes';
+      await sim.fill(B);
+      const parity = replicaAt(sim, P).parity!;
+      for (const stripe of [1, 2]) parity.whenWhole(stripe, () => undefined);
+      await sim.until('the shards are loaded', () => parity.isWhole(1) && parity.isWhole(2));
+      await untilApplied(sim, logPlug(sim));
+      filesAt(sim, P).hangs = undefined;
+      await untilStored(sim);
+      await sim.pass(300);
+    },
+  ],
+
   'a shard is loaded while a worker changes it': [
     WITH_WORKERS,
     async (sim) => {

@@ -16,6 +16,7 @@ export const PARITY_FILE_MUTATIONS = [
   {
     name: 'loaded-shard-keeps-its-copy',
     breaks: 'I210: a shard that changes gives up the copy that it has loaded',
+    scenario: 'a shard changes after it has been loaded',
     file: 'src/core/replication/paging/cached-shard.ts',
     find: '    if (this.isLoaded) this.setStored(undefined);\n',
     put: '',
