@@ -26,7 +26,7 @@ interface Read extends OutstandingWrite {
   readonly type: ReadType;
   /** Never rejects. It resolves with the step that completes the read. */
   start(): Promise<() => void>;
-  /** Tells whoever waits that there is no result. The step that completes the read then only frees its memory. */
+  /** Fails the callbacks. If the read has started, its completion still frees its block and its slot. */
   giveUp(): void;
   /** Frees what a read holds that is never started. */
   cancel(): void;
