@@ -27,7 +27,7 @@ import type { WorkingMemory } from '../../service/working-memory.js';
 import type { IssuerDeps } from '../data/writes-in-doubt.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { WrittenSnapshot, SnapshotFiles } from '../snapshots/snapshot-files.js';
-import type { DiskDeps } from './disk/checkpoints.js';
+import type { DiskDeps } from './disk/disk-deps.js';
 import type { RestoredImages } from './restored-images.js';
 import type { Containment } from '../../service/containment/containment.js';
 import type { DataPeer } from '../../core/cluster/view.js';

@@ -14,9 +14,9 @@ export const DAMAGE_MUTATIONS = [
     name: 'failed-image-counts-as-written',
     breaks: 'I31: journal files are removed only after their image is on disk',
     scenario: 'an image cannot be written, and the power fails',
-    file: 'src/actors/ecc/disk/checkpoints.ts',
-    find: '    group.dropNext();\n    this.watch.onFailure(error);',
-    put: '    group.onImageCommitted(next);\n    this.watch.onFailure(error);',
+    file: 'src/actors/ecc/disk/image-cutter.ts',
+    find: '    group.dropNext();\n    this.deps.watch.onFailure(error);',
+    put: '    group.onImageCommitted(next);\n    this.deps.watch.onFailure(error);',
   },
   {
     name: 'kept-segment-trusted-unread',

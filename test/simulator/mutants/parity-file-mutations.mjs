@@ -82,7 +82,7 @@ export const PARITY_FILE_MUTATIONS = [
     name: 'slots-of-an-image-are-reused',
     breaks: 'I211 a: an image refers to its slots until its file is replaced',
     scenario: 'power fails after the shards of an image have been written again',
-    file: 'src/actors/ecc/disk/checkpoints.ts',
+    file: 'src/actors/ecc/disk/image-cutter.ts',
     find: 'replaceImage(group.id, next.cut.slots)',
     put: 'replaceImage(group.id, next.cut.slots.slice(-1))',
   },

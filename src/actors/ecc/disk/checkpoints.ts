@@ -1,35 +1,23 @@
 /**
  * Keeps a running node's data on disk under `--persist always` and `everysec`, as an image of each group plus the
  * journal since that image was taken (docs/internals/persistence.md, I31 and I32). It starts and stops the journal as
- * the setting changes. It takes images one at a time, oldest first, which allows old journal files to be removed.
- *
- * An image contains only committed state, and replaces its predecessor once all members have flushed that far, so no
- * disk is ever ahead of the log on another. If the disk fails or hangs, the journal keeps retrying and the node leaves
- * its groups (I38).
+ * the setting changes. New images (image-cutter.ts) allow old journal files to be removed. If the disk fails or hangs,
+ * the journal keeps retrying and the node leaves its groups (I38).
  */
-import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
-import type { Features } from '../../../base/features.js';
-import type { ClusterId } from '../../../base/ids.js';
-import type { Logger } from '../../../base/log.js';
-import { AsyncJob } from '../../../base/scheduling/jobs.js';
-import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { detach, rethrow } from '../../../base/scheduling/detach.js';
 import { type ClusterHealth, isSuspect } from '../../../core/cluster/health/node-health.js';
-import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
-import type { Persist } from '../../../core/cluster/membership/members.js';
-import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-writer.js';
-import type { GroupImage, ImageHead, LiveHoldings } from '../../../core/replication/group-image.js';
-import type { ImageHistory } from '../../../core/replication/image-history.js';
+import { type Group, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
+import type { GroupImage, ImageHead } from '../../../core/replication/group-image.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
 import type { DiskRoom } from '../../../core/replication/messages.js';
-import type { Replica } from '../../../core/replication/replica.js';
+import type { CheckpointsDeps } from './disk-deps.js';
 import { DiskWatch } from './disk-watch.js';
+import { ImageCutter, needsQuiesce } from './image-cutter.js';
 import { firstNeededFile, JournalRoom } from './journal-room.js';
 import { type FlushMode, Journal } from './journal.js';
-import { PersistedGroup, type NextImage } from './persisted-group.js';
-import { type ParityPlace, ShardPager, type ShardPagerDeps } from './shard-pager.js';
-import type { DiskRules, ValueDisk } from './value-disk.js';
+import { PersistedGroup } from './persisted-group.js';
+import { type ParityPlace, ShardPager } from './shard-pager.js';
 
 /**
  * The polling intervals while an image waits for primaries to quiesce (QUIESCE_POLL_MS) or for other nodes' disks
@@ -37,49 +25,6 @@ import type { DiskRules, ValueDisk } from './value-disk.js';
  */
 const QUIESCE_POLL_MS = 1;
 const WAIT_POLL_MS = 50;
-/** Primaries that have not quiesced within this time resume, and are not paused again for the same duration. */
-const MAX_QUIESCE_MS = 500;
-
-/** The disk dependencies that the I/O shell provides. */
-export interface DiskDeps {
-  readonly disk: ValueDisk;
-  readonly rules: DiskRules;
-  /** Returns the current persistence setting. */
-  persist(): Persist;
-  /** Returns whether the node must hold no more than its disk can keep (I171). It does by default. */
-  limitsData?(): boolean;
-}
-
-export interface CheckpointsDeps extends DiskDeps, Pick<ShardPagerDeps, 'cache' | 'hasFreeMemory'> {
-  readonly self: GroupMember;
-  readonly m: number;
-  readonly scheduler: Scheduler;
-  readonly pagerScheduler: Scheduler;
-  readonly logger: Logger;
-  readonly buffers: BufferPool;
-  /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
-  enrollment(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
-  historyOf(group: number): ImageHistory;
-  /** Returns the same list until it changes. */
-  dictionaries(): NonNullable<ImageHistory['dictionaries']>;
-  features(): Features;
-  /** Returns whether `persist` is the current setting, and not an old one from log replay. */
-  isUpToDate(): boolean;
-  /** Returns whether the map has decided on the image that the node started with, if there was one. */
-  isDecided(group: number): boolean;
-  heldBytes(): number;
-  /** Returns about the size of that group's image. */
-  bytesOf(group: number): number;
-  /** See `JournalRoomDeps`. */
-  storedBytesOf(group: number): number;
-  /** Called when a shard has been reset, and its segments are owed. */
-  onShardDamaged(): void;
-  replica(group: number): Pick<Replica, 'liveHoldings' | 'state' | 'isInSync'> | undefined;
-  /** Called when something has happened that the group may be waiting for. */
-  onProgress(group: number): void;
-  /** Called when the journal has recorded this incarnation, or the disk has failed or recovered. */
-  onReportDue(): void;
-}
 
 export class Checkpoints {
   /** Whether the journal has room for writes. Read-only for other classes. */
@@ -89,6 +34,7 @@ export class Checkpoints {
   private readonly groups = new Map<number, PersistedGroup>();
   private readonly watch: DiskWatch;
   private readonly space: JournalRoom;
+  private readonly images: ImageCutter;
   private readonly parity: { room: DiskRoom } = { room: 'ample' };
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
@@ -98,17 +44,23 @@ export class Checkpoints {
   /** Whether a file of the journal, or an image, has been lost. The journal then covers no group (I161). */
   private hasLostFiles = false;
   private nextFile = 1;
-  private cuts = 0;
-  /** Set while an image is being written. */
-  private job: AsyncJob | undefined;
-  /** No attempt is made before this time. */
-  private retryAtMs = -Infinity;
   private cancelCheck: (() => void) | undefined;
 
   constructor(deps: CheckpointsDeps) {
     this.deps = deps;
     this.watch = new DiskWatch(deps);
     this.space = new JournalRoom(deps);
+    this.images = new ImageCutter({
+      ...deps,
+      space: this.space,
+      watch: this.watch,
+      onWriteEnded: () => this.step(),
+      onCommitted: (group, journal) => {
+        if (this.watch.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
+        deps.onProgress(group);
+        this.step();
+      },
+    });
     this.pager = new ShardPager({
       ...deps,
       disk: deps.disk.shards,
@@ -270,7 +222,7 @@ export class Checkpoints {
   close(id: number): void {
     this.groups.get(id)?.onRoleReleased();
     this.groups.delete(id);
-    this.removeImage(id);
+    this.images.remove(id);
   }
 
   /** Applies the persistence setting. Call it before groups assume their roles. */
@@ -340,16 +292,16 @@ export class Checkpoints {
     for (const group of groups) {
       if (group.firstFile !== undefined && group.logs.length === 0 && deps.isDecided(group.id)) {
         group.onRoleReleased();
-        this.removeImage(group.id);
+        this.images.remove(group.id);
       }
-      if (group.next?.state === 'written') this.maybeCommitImage(journal, group, group.next);
+      if (group.next?.state === 'written') this.images.maybeCommit(journal, group, group.next);
       if (deps.replica(group.id)?.isInSync === true) group.recordHistory(deps.historyOf(group.id));
     }
     const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
     if (enrollment !== undefined) journal.dropEarlierIncarnations(enrollment.mapIndex);
-    this.space.plan(journal, groups, this.job?.progress?.done ?? 0);
+    this.space.plan(journal, groups, this.images.writtenBytes);
     this.updateRoom();
-    if (this.job === undefined && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
+    this.images.maybeCut(journal, groups);
     journal.trim(firstNeededFile(groups));
     this.cancelCheck?.();
     const isQuiescing = groups.some(needsQuiesce);
@@ -367,7 +319,7 @@ export class Checkpoints {
     if (this.state !== 'open') this.journal?.stop();
     this.wasStopping ||= this.state === 'ending';
     this.state = 'stopped';
-    this.job?.end();
+    this.images.stop();
     this.cancelCheck?.();
   }
 
@@ -397,8 +349,7 @@ export class Checkpoints {
     const onFlushed = (): void => {
       watch.onFlushed();
       this.pager.onDiskWorks();
-      const isSignificant =
-        this.isContinued || (watch.failure !== undefined && deps.scheduler.nowMs() >= this.retryAtMs);
+      const isSignificant = this.isContinued || (watch.failure !== undefined && this.images.mayRetry);
       if (watch.isSuspect) deps.onReportDue();
       else if (isSignificant && this.journal?.hasFailed === false) this.onDiskHealthy();
     };
@@ -448,12 +399,12 @@ export class Checkpoints {
       this.nextFile = journal.file + 1;
       const isReplaced = this.hasLostFiles;
       this.hasLostFiles = false;
-      this.retryAtMs = -Infinity;
+      this.images.endPause();
       this.onDiskHealthy();
       this.updateRoom();
       for (const group of this.groups.values()) {
         group.onJournalRemoved();
-        this.removeImage(group.id);
+        this.images.remove(group.id);
         this.deps.onProgress(group.id);
       }
       if (isReplaced) this.step();
@@ -467,99 +418,6 @@ export class Checkpoints {
       }),
       rethrow,
     );
-  }
-
-  private cutNext(journal: Journal, groups: readonly PersistedGroup[]): void {
-    const { deps } = this;
-    const nowMs = deps.scheduler.nowMs();
-    const rank = (group: PersistedGroup): number => (needsQuiesce(group) ? -1 : (group.firstFile ?? 0));
-    for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
-      const { head } = group;
-      if (group.next !== undefined || head === undefined || nowMs < group.exemptUntilMs) continue;
-      const isDue = this.space.isDue(journal, group);
-      const holdings = isDue || group.isIncomplete ? deps.replica(group.id)?.liveHoldings() : undefined;
-      const isUseful = holdings !== undefined && (isDue || holdings === 'changing' || !isIncomplete(holdings));
-      if (isUseful && holdings === 'changing' && nowMs - (group.quiescingSinceMs ??= nowMs) < MAX_QUIESCE_MS) return;
-      if (needsQuiesce(group)) {
-        group.quiescingSinceMs = undefined;
-        group.exemptUntilMs = nowMs + (isDue ? MAX_QUIESCE_MS : deps.rules.retryMs);
-        deps.onProgress(group.id);
-      }
-      if (isUseful && holdings !== 'changing') return this.cut(journal, group, head, holdings);
-    }
-  }
-
-  private cut(journal: Journal, group: PersistedGroup, head: ImageHead, holdings: LiveHoldings): void {
-    const { deps } = this;
-    const { id } = group;
-    const name = { incarnation: deps.self.incarnation, serial: ++this.cuts };
-    const indexes = holdings.partitions.flatMap(({ position, appliedIndex: index }) => {
-      const log = deps.replica(id)?.state(position)?.log;
-      if (log !== undefined && log.journal === undefined) group.attach(position, log);
-      return log === undefined ? [] : [{ log, index }];
-    });
-    const cut = cutImage({ ...head, ...deps.enrollment(), history: deps.historyOf(id) }, name, holdings);
-    const { file } = journal;
-    const recorded = journal.markBase({ type: 'cut', group: id, name }, id, group.m);
-    const next: NextImage = { cut, file, recorded, indexes, bytes: deps.bytesOf(id), state: 'writing' };
-    group.next = next;
-    const job = (this.job = new AsyncJob('checkpoint', deps.scheduler));
-    job.progress = { done: 0, total: next.bytes };
-    const onWritten = (): void => {
-      next.state = 'written';
-    };
-    detach(
-      deps.disk
-        .writeImage(
-          id,
-          takeWhile(cut.pieces, () => group.next === next),
-          (bytes) => job.turn(bytes),
-        )
-        .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error)),
-      rethrow,
-      () => {
-        cut.end();
-        job.end();
-        this.job = undefined;
-        this.step();
-      },
-    );
-  }
-
-  private maybeCommitImage(journal: Journal, group: PersistedGroup, next: NextImage): void {
-    const { deps } = this;
-    // A primary sends its durable index only to members that have reported a journal.
-    if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
-    if (journal.flushed < next.recorded) return;
-    next.state = 'naming';
-    // After a failure the file may be either image, so the slots of both are kept.
-    const onNamed = deps.cache.slots.replaceImage(group.id, next.cut.slots);
-    detach(
-      deps.disk.nameImage(group.id).then(
-        () => {
-          onNamed();
-          if (group.next !== next) return;
-          group.onImageCommitted(next);
-          if (this.watch.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
-          deps.onProgress(group.id);
-          this.step();
-        },
-        (error: unknown) => this.onImageFailed(group, next, error),
-      ),
-      rethrow,
-    );
-  }
-
-  private onImageFailed(group: PersistedGroup, next: NextImage, error: unknown): void {
-    if (group.next !== next) return;
-    group.dropNext();
-    this.watch.onFailure(error);
-    this.retryAtMs = this.deps.scheduler.nowMs() + this.deps.rules.retryMs;
-  }
-
-  private removeImage(group: number): void {
-    const onRemoved = this.deps.cache.slots.replaceImage(group, []);
-    detach(this.deps.disk.removeImage(group), (error: unknown) => this.watch.onFailure(error), onRemoved);
   }
 
   /** Has the images replaced that refer to slots, which may be damaged, or needed for other shards. */
@@ -585,15 +443,4 @@ export class Checkpoints {
       }
     );
   }
-}
-
-function* takeWhile(pieces: Iterable<Uint8Array>, holds: () => boolean): Generator<Uint8Array, void> {
-  for (const piece of pieces) {
-    yield piece;
-    if (!holds()) return;
-  }
-}
-
-function needsQuiesce(group: PersistedGroup): boolean {
-  return group.quiescingSinceMs !== undefined;
 }

@@ -4,7 +4,7 @@
  */
 import { isFarBelow } from '../../../core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../../../core/replication/memory/node-memory.js';
-import type { DiskDeps } from './checkpoints.js';
+import type { DiskDeps } from './disk-deps.js';
 import { dataLimitOf } from './disk-budget.js';
 import type { ParityPlace } from './shard-pager.js';
 
