@@ -92,7 +92,7 @@ export const LIMITS = {
    * the memory limit.
    */
   workingMemoryBytes: 32 * MIB,
-  /** The budget for pipelines that are read ahead, and again for what stalled clients hold (I68 f, g). */
+  /** The budget for pipelines that are read ahead, and again for what slow clients hold (I68 f, g). */
   clientBufferBytes: 64 * MIB,
   /** The lowest limit per node for each kind of connection state, such as subscriptions (retained-memory.ts). */
   minClientStateBytes: 64 * MIB,

@@ -5,7 +5,7 @@
  * The largest claim of each stage is not counted. A request of any size can therefore run, and each stage has a holder
  * that never waits in it, whatever the other stages hold.
  *
- * What a stalled client holds is parked: it moves to a separate budget, so that its stage goes on serving others.
+ * What a slow client holds is parked: it moves to a separate budget, so that its stage goes on serving others.
  */
 import { assert } from '../base/assert.js';
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
@@ -32,10 +32,11 @@ export type Stage = (typeof STAGES)[number] | (typeof CLIENT_STAGES)[number];
 
 const CHECK_MS = 25;
 const WAITING_NOTICE_MS = 1_000;
-/** How long a client must be stalled without interruption before its claim is parked, and before it is dropped. */
+/** How long a claim may wait for its client, at any rate of transfer, before it is parked. */
 const PARK_AFTER_MS = 200;
+/** How long a client must be stalled without interruption before it is dropped. */
 const DROP_AFTER_MS = 500;
-/** Shares of the budget: that of a stage, that of a small request, and what small ones may add to a stalled stage. */
+/** Shares of the budget: that of a stage, that of a small request, and what small ones may add beside slow clients. */
 const STAGE_SHARE = 1 / 2;
 const SMALL_SHARE = 1 / 8;
 const RESERVE_SHARE = 1 / 4;
@@ -71,9 +72,11 @@ export interface Claim {
   /** The bytes that the client had transferred at the last check, and how long it has been stalled. */
   transferredBytes: number;
   stalledMs: number;
+  /** How long the claim has waited for its client, in all. */
+  awaitedMs: number;
   /** The time in the queue or stalled, which counts towards the client's deadline. */
   delayMs: number;
-  /** Holds the bytes instead of this claim, until it grows again. */
+  /** Holds the bytes instead of this claim, until they outgrow the budget for parked claims. */
   parked: Claim | undefined;
   /** The holder may set this to the bytes that exist, if it has claimed more. */
   heldBytes?: number;
@@ -187,6 +190,7 @@ export class WorkingMemory {
       client: undefined,
       transferredBytes: 0,
       stalledMs: 0,
+      awaitedMs: 0,
       delayMs: 0,
       parked: undefined,
     };
@@ -195,6 +199,8 @@ export class WorkingMemory {
   /** Raises the claim to `bytes` if that needs no wait, and returns whether it has as much now. */
   tryGrow(claim: Claim, bytes: number): boolean {
     if (bytes <= claim.bytes) return true;
+    // A slow client would return to its stage with every read, and delay the others again.
+    if (claim.parked !== undefined && this.tryGrow(claim.parked, claim.heldBytes ?? bytes)) return true;
     const account = this.accountOf(claim);
     if ((claim.bytes === 0 && account.hasWaiters) || !this.fits(claim, bytes)) return false;
     account.resize(claim, bytes);
@@ -233,7 +239,7 @@ export class WorkingMemory {
   release(claim: Claim): void {
     if (claim.bytes > 0 && this.isChecking) this.deps.onReleased?.(claim.bytes);
     claim.client = undefined;
-    claim.stalledMs = claim.delayMs = 0;
+    claim.stalledMs = claim.awaitedMs = claim.delayMs = 0;
     this.unpark(claim);
     this.charge(claim, 0);
   }
@@ -312,23 +318,23 @@ export class WorkingMemory {
     });
   }
 
-  /** Parks the claims of stalled clients while others wait for their memory (I68 f). */
+  /** Parks the claims of slow clients while others wait for their memory (I68 f). */
   private check(account: StageAccount): void {
     for (const claim of account.waiters) {
       claim.delayMs += CHECK_MS;
       if (this.checkedMs % WAITING_NOTICE_MS === 0) claim.onWaiting?.();
     }
-    // Clients often freeze together, and each shows it only after its grant. Their grace periods must not add up.
-    const graceMs = [...this.parked].some(({ stalledMs }) => stalledMs >= PARK_AFTER_MS) ? CHECK_MS : PARK_AFTER_MS;
-    let hasStalled = false;
+    // Clients are often slow together, and each shows it only after its grant. Their grace periods must not add up.
+    const graceMs = [...this.parked].some((claim) => isSlow(claim, PARK_AFTER_MS)) ? CHECK_MS : PARK_AFTER_MS;
+    let hasSlowClients = false;
     for (const claim of [...account.holders]) {
       if (!this.delaysOthers(claim)) continue;
       measureProgress(claim);
-      if (claim.stalledMs < graceMs) continue;
-      hasStalled = true;
+      if (!isSlow(claim, graceMs)) continue;
+      hasSlowClients = true;
       if (!this.tryPark(claim)) this.tryDrop(claim);
     }
-    if (!hasStalled) return;
+    if (!hasSlowClients) return;
     for (const claim of account.waiters) {
       const bytes = Math.max(claim.expectedBytes ?? 0, claim.wanted?.bytes ?? 0);
       if (bytes <= SMALL_SHARE * this.limitBytes) this.tryGrant(claim, STAGE_SHARE + RESERVE_SHARE);
@@ -390,11 +396,20 @@ export class WorkingMemory {
   }
 }
 
-/** A client is not stalled while it waits for the node. */
+/** A client is neither slow nor stalled while it waits for the node. */
+function awaitsClient({ client, wanted }: Claim): boolean {
+  return client !== undefined && wanted === undefined;
+}
+
+function isSlow(claim: Claim, graceMs: number): boolean {
+  return awaitsClient(claim) && claim.awaitedMs >= graceMs;
+}
+
 function measureProgress(claim: Claim): void {
   const bytes = claim.client?.transferredBytes() ?? claim.transferredBytes;
-  const isSlow = bytes - claim.transferredBytes < CHECK_MS * LIMITS.minClientBytesPerMs;
-  const isStalled = isSlow && claim.client !== undefined && claim.wanted === undefined;
+  const isStalled = awaitsClient(claim) && bytes - claim.transferredBytes < CHECK_MS * LIMITS.minClientBytesPerMs;
+  // A negative time marks an interval of which the client has had only a part.
+  if (awaitsClient(claim) && claim.stalledMs >= 0) claim.awaitedMs += CHECK_MS;
   claim.transferredBytes = bytes;
   claim.stalledMs = isStalled ? claim.stalledMs + CHECK_MS : 0;
   if (isStalled) claim.delayMs += CHECK_MS;

@@ -83,7 +83,7 @@ function clientClaims(count: number, bytes: number, transferredBytes = (): numbe
   });
 }
 
-test('a claim is parked only while it keeps others waiting, and returns when it grows', async () => {
+test('a claim is parked only while it keeps others waiting, and then grows outside its stage', async () => {
   const holder = clientClaims(1, 60)[0]!;
   claim('unrelated', 60, 'execution');
   claim('waits elsewhere', 60, 'execution');
@@ -92,18 +92,59 @@ test('a claim is parked only while it keeps others waiting, and returns when it 
   const waiter = claim('waiter', 60);
   await scheduler.advance(1_000);
   expect([granted.at(-1), memory.usedBytes]).toEqual(['waiter', 180]);
-  expect(memory.grow(holder, 70, () => granted.push('resumed'))).toBe(false);
+  expect([memory.tryGrow(holder, 70), holder.bytes, memory.usedBytes]).toEqual([true, 0, 190]);
   memory.release(waiter);
-  await scheduler.settle();
-  expect([granted.at(-1), memory.usedBytes, dropped]).toEqual(['resumed', 130, 0]);
+  memory.release(holder);
+  expect([memory.usedBytes, dropped]).toEqual([60, 0]);
 });
 
-test('a client that makes progress keeps its claim', async () => {
-  let bytes = 0;
-  clientClaims(1, 60, () => (bytes += 1024 ** 2));
+test('a parked claim holds what has arrived, and returns to its stage if that exceeds the budget', async () => {
+  const [first, second] = clientClaims(2, 60) as [Claim, Claim];
+  const waiter = claim('waiter', 60);
+  await scheduler.advance(1_000);
+  for (const upload of [first, second]) {
+    upload.heldBytes = 200;
+    expect(memory.tryGrow(upload, 800)).toBe(true);
+  }
+  expect(memory.usedBytes).toBe(460);
+  first.heldBytes = second.heldBytes = 201;
+  expect([first, second].map((upload) => memory.grow(upload, 800, () => granted.push('resumed')))).toEqual([
+    true,
+    false,
+  ]);
+  memory.release(waiter);
+  await scheduler.settle();
+  expect([granted.at(-1), second.bytes, memory.usedBytes]).toEqual(['resumed', 800, 1_001]);
+});
+
+test.each([1, 12])('%i clients on slow links delay another for a moment, and keep their connections', async (count) => {
+  clientClaims(count, count === 1 ? 60 : 15, () => scheduler.nowMs() * 2 * LIMITS.minClientBytesPerMs);
   claim('waiter', 60);
+  await scheduler.advance(500);
+  expect(granted).toContain('waiter');
   await scheduler.advance(10 * LIMITS.stalledClientMs);
-  expect([granted, dropped]).toEqual([['client'], 0]);
+  expect(dropped).toBe(0);
+});
+
+test('slow clients that cannot all be parked are not dropped, and small requests pass them', async () => {
+  clientClaims(5, 150, () => scheduler.nowMs() * 2 * LIMITS.minClientBytesPerMs);
+  await scheduler.advance(1_000);
+  claim('small', 10);
+  await scheduler.advance(50);
+  expect(granted).toEqual(['client', 'client', 'client', 'small']);
+  await scheduler.advance(10 * LIMITS.stalledClientMs);
+  expect(dropped).toBe(0);
+});
+
+test('the time in the queue does not make a client slow', async () => {
+  const holder = claim('holder', 60);
+  const upload = clientClaims(1, 10)[0]!;
+  memory.grow(upload, 60, () => granted.push('grown'));
+  claim('waiter', 60);
+  await scheduler.advance(1_000);
+  memory.release(holder);
+  await scheduler.advance(100);
+  expect([granted.at(-1), upload.parked]).toEqual(['grown', undefined]);
 });
 
 test('ten frozen clients delay another for less than a second, and keep their connections', async () => {

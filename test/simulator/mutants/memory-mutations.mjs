@@ -30,8 +30,8 @@ export const MEMORY_MUTATIONS = [
     ...IN_BUDGET,
     name: 'waiting-client-counts-as-stalled',
     breaks: 'I68 f: the deadline does not run while the node delays the client',
-    find: 'claim.client !== undefined && claim.wanted === undefined',
-    put: 'claim.client !== undefined',
+    find: 'client !== undefined && wanted === undefined',
+    put: 'client !== undefined',
   },
   {
     ...IN_BUDGET,
