@@ -30,6 +30,8 @@ export const FEATURE_VERSIONS = {
   versionOrigins: 17,
   /** A node with a journal keeps its parity in files to which its images refer (I210). */
   parityOnDisk: 17,
+  /** A member that evicts reports whether growing writes may continue meanwhile (I213). */
+  lentSlack: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -390,6 +390,7 @@ export class LocalGroups {
   private maybeReportMemory(): void {
     const { memory } = this.deps.spec;
     memory.maybeReleaseHoles();
+    memory.features = this.deps.features();
     const lacksHeadroom = !memory.hasHeadroom;
     const mayHaveSurplus = memory.adjustGrants();
     if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;

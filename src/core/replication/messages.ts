@@ -105,6 +105,8 @@ export interface AppendReply extends PartitionName {
   readonly hasRoomForDead?: true | undefined;
   /** Set if the node is short of memory that cleaning can still free (I151 a). */
   readonly hasDeferredBytes?: true | undefined;
+  /** Set if the node is short of memory, but growing writes may continue while it is freed (I213). */
+  readonly lendsSlack?: true | undefined;
   /**
    * The flushed index of a member that journals the partition, at most `index`.
    */

@@ -129,6 +129,7 @@ export class PeerSet {
         peer.hasHeadroom = reply.lacksHeadroom !== true;
         peer.hasRoomForDead = reply.hasRoomForDead === true;
         peer.hasDeferredBytes = reply.hasDeferredBytes === true;
+        peer.lendsSlack = reply.lendsSlack === true;
         peer.diskRoom = reply.diskRoom ?? 'ample';
         peer.heardAtMs = nowMs;
         return true;

@@ -223,6 +223,7 @@ export class PeerProgress {
   hasHeadroom = true;
   hasRoomForDead = false;
   hasDeferredBytes = false;
+  lendsSlack = false;
   diskRoom: DiskRoom = 'ample';
   heardAtMs = -Infinity;
   /** The memory to request from it with the next Append, and the time of the last request. */

@@ -248,6 +248,7 @@ export class Receiver {
       lacksHeadroom: lacksHeadroom || undefined,
       hasRoomForDead: (this.deps.memory.isLimited && this.deps.memory.hasRoomForDead) || undefined,
       hasDeferredBytes: (pressure !== 'none' && this.deps.memory.deferredBytes > 0) || undefined,
+      lendsSlack: (pressure !== 'none' && this.stream.isComplete && this.deps.memory.lendsSlack) || undefined,
       flushedIndex: isGranted && journal !== undefined ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
       surplusBytes: surplusBytes || undefined,

@@ -89,8 +89,8 @@ export interface PartitionMemory {
   readonly addressSpace: Pick<AddressSpace, 'isShort' | 'pressure' | 'onReclaim'>;
   /** By how much consumers may make the partition grow while other writes are refused. */
   readonly consumerReserveBytes: number;
-  /** Returns whether values may grow through a change of this cost. */
-  hasSpaceFor(bytes: number): boolean;
+  /** Whether every member that is short of memory lets growing writes continue (I213). */
+  readonly isSlackLent: boolean;
   /** Outdates the members' reports after a change of the limit or the policy. A lowered limit also voids their grants. */
   onRulesChanged(isLowered: boolean, nowMs: number): void;
   /** Whether a release of memory is still in progress. */

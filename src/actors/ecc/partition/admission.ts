@@ -30,8 +30,8 @@ const SILENCE_MS = 1_000;
  */
 const SETTLING_MS = 400;
 /**
- * A write that has waited this long for eviction may use the slack. A node that has much to evict, as one
- * that has just resynced, then slows writers down instead of refusing them.
+ * A write that has waited this long for eviction may use the slack beyond the second watermark (I213). A node that has
+ * much to evict, as one that has just resynced, then slows writers down instead of refusing them.
  */
 const EVICTION_LAG_MS = 500;
 /** The longest that a write waits for memory, even if more is being freed, since other writes take it. */
@@ -96,7 +96,7 @@ export class Admission {
     const { primary } = this.deps;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
-    if (memory.pressure === 'none') this.onNoPressure();
+    if (memory.pressure === 'none') this.fullAtBytes = Infinity;
     else this.fullAtBytes = Math.min(this.fullAtBytes, primary.store.partition.table.liveBytes);
     // Nothing is evicted for a batch that can never fit.
     if (knownCost?.totalBytes !== undefined && knownCost.totalBytes > this.deps.largestWriteBytes())
@@ -138,9 +138,11 @@ export class Admission {
     );
   }
 
-  /** Records that writes may grow the data. */
-  onNoPressure(): void {
+  /** Returns whether a write of this cost may grow the data at once, as those of the fast path must. */
+  tryAdmitFast(bytes: number): boolean {
+    if (!this.hasSpaceFor({ bytes, grows: true }, 0)) return false;
     this.fullAtBytes = Infinity;
+    return true;
   }
 
   /** A write that is about to be refused asks only for fresh reports, since its grant would tie up the slack. */
@@ -188,9 +190,14 @@ export class Admission {
   }
 
   private hasSpaceFor({ bytes, grows }: WriteCost, waitedMs: number): boolean {
-    const { allowanceBytes, pressure } = this.deps.primary.memory;
-    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && this.canRestoreSlack(bytes);
-    return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none' || mayUseSlack));
+    const { memory } = this.deps.primary;
+    if (bytes === 0) return true;
+    if (bytes > memory.allowanceBytes) return false;
+    const { pressure } = memory;
+    if (!grows || pressure === 'none') return true;
+    return (
+      pressure === 'relieving' && (waitedMs >= EVICTION_LAG_MS || memory.isSlackLent) && this.canRestoreSlack(bytes)
+    );
   }
 
   /** Whether this partition can evict `bytes` plus its share of the slack, which is twice the reserve for consumers. */

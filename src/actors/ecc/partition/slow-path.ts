@@ -362,11 +362,9 @@ export class SlowPath {
     return verdict === 'now';
   }
 
-  /** Returns whether a write of this cost may grow the data at once, as those of the fast path must. */
+  /** See `Admission`. */
   tryAdmitFast(bytes: number): boolean {
-    if (!this.deps.primary.memory.hasSpaceFor(bytes)) return false;
-    this.admission.onNoPressure();
-    return true;
+    return this.admission.tryAdmitFast(bytes);
   }
 
   /** Eviction skips locked keys, and those that a waiting write needs (I80 a). */

@@ -16,7 +16,7 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { PRESSURES } from '../memory/pressure.js';
 import { type Append, type AppendReply, type DataMessage, DISK_ROOMS, type LogEntry } from '../messages.js';
-import { readDataMessage, readPressure, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
+import { readDataMessage, pressureAt, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
 import { readBelow, readIndexAfter } from './transfer-codec.js';
 
 /** Message kinds in addition to those of message-codec.ts. */
@@ -38,6 +38,8 @@ const ROOM_FOR_DEAD = 32;
 const DEFERRED_BYTES = 64;
 /** Marks an Append that wants a flush, and a reply that has a `diskRoom`. */
 const DISK_REQUEST = 128;
+/** A mark in the byte of a reply's pressure. */
+const LENDS_SLACK = 128;
 
 export function encodeMessageBatch(writer: ByteWriter, messages: readonly DataMessage[]): void {
   writer.varint(messages.length);
@@ -153,7 +155,8 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
     .varint(answer.epoch)
     .varint(answer.index)
     .varint(answer.appliedIndex);
-  if (isExtended) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
+  const pressureByte = PRESSURES.indexOf(pressure) | (answer.lendsSlack ? LENDS_SLACK : 0);
+  if (isExtended) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(pressureByte);
   if (flushedIndex !== undefined) writer.varint(flushedIndex);
   if (isLimited) writer.varint(freeBytes);
   if (hasReturn) writer.varint(returnSerial).varint(surplusBytes);
@@ -170,7 +173,8 @@ function readAppendReply(reader: ByteReader): AppendReply {
   const appliedIndex = reader.varint();
   const joinIndex = isExtended ? reader.varint() : 0;
   const status = isExtended ? readStatus(reader) : 'matched';
-  const pressure = isExtended ? readPressure(reader) : 'none';
+  const pressureByte = isExtended ? reader.uint8() : 0;
+  const pressure = pressureAt(pressureByte & ~LENDS_SLACK);
   const flushedIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
   const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
   const returnSerial = (marks & WITH_RETURN) === 0 ? 0 : reader.varint();
@@ -191,6 +195,7 @@ function readAppendReply(reader: ByteReader): AppendReply {
     lacksHeadroom: (marks & NO_HEADROOM) !== 0 || undefined,
     hasRoomForDead: (marks & ROOM_FOR_DEAD) !== 0 || undefined,
     hasDeferredBytes: (marks & DEFERRED_BYTES) !== 0 || undefined,
+    lendsSlack: (pressureByte & LENDS_SLACK) !== 0 || undefined,
     flushedIndex,
     returnSerial: returnSerial || undefined,
     surplusBytes: surplusBytes || undefined,

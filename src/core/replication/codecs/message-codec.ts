@@ -366,7 +366,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
   const index = reader.varint();
   const appliedIndex = reader.varint();
   const freeBytes = reader.varint();
-  const pressure = readPressure(reader);
+  const pressure = pressureAt(reader.uint8());
   return {
     type: 'append-reply',
     group,
@@ -381,6 +381,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     lacksHeadroom: undefined,
     hasRoomForDead: undefined,
     hasDeferredBytes: undefined,
+    lendsSlack: undefined,
     flushedIndex,
     returnSerial: undefined,
     surplusBytes: undefined,
@@ -394,8 +395,8 @@ export function readStatus(reader: ByteReader): AppendReply['status'] {
   return status;
 }
 
-export function readPressure(reader: ByteReader): Pressure {
-  const pressure = PRESSURES[reader.uint8()];
+export function pressureAt(index: number): Pressure {
+  const pressure = PRESSURES[index];
   if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
   return pressure;
 }

@@ -22,6 +22,7 @@
  * and the limit of the invariant follows the usage down.
  */
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
+import { featuresOf, MIN_CLUSTER_VERSION } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Usage } from '../../../base/retained-memory.js';
 import type { Code } from '../../cluster/code-layout.js';
@@ -58,6 +59,8 @@ const KEPT_SLACK_SHARE = 1 / 8;
 const FRAGMENTATION_SLACK_SHARE = 3 / 4;
 /** A node that evicts early leaves at most this share of its limit unused for that reason. */
 const NEARLY_FULL_SHARE = 1 / 16;
+/** A primary that asks for the memory of one value is granted that of up to this many more. */
+const VALUES_AHEAD = 4;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
@@ -113,6 +116,8 @@ export class NodeMemory extends HeldMemory {
   });
   /** The value for `AppendReply.lacksHeadroom`, which is updated at each tick. */
   reportsNoHeadroom = false;
+  /** What all nodes support, which is updated at each tick too. */
+  features = featuresOf(MIN_CLUSTER_VERSION);
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
   private adjustedGrantBytes = Infinity;
@@ -416,6 +421,17 @@ export class NodeMemory extends HeldMemory {
     return this.canReclaim ? 'relieving' : 'full';
   }
 
+  /**
+   * I213: whether a node that is short of memory is still above its second watermark, which lies at half of the memory
+   * that is free at the first.
+   */
+  get lendsSlack(): boolean {
+    if (!this.features.lentSlack || !this.mayEvict || this.isDescending) return false;
+    const { spareBytes } = this;
+    // Smaller writes would otherwise take what is being freed for a large one, or for a resync.
+    return this.demandBytes <= spareBytes && this.missingBytes <= spareBytes;
+  }
+
   /** Whether memory must be reclaimed. */
   get isShort(): boolean {
     return this.isLimited && this.missingBytes > 0;
@@ -484,8 +500,16 @@ export class NodeMemory extends HeldMemory {
     const fits = requestedBytes <= this.freeBytes + grantedBytes;
     if (!fits) this.recordDemand(requestedBytes);
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
-    const target = Math.max(this.usualGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
+    const neededBytes = this.mayEvict ? requestedBytes + this.aheadBytes(requestedBytes) : fits ? requestedBytes : 0;
+    const target = Math.max(this.usualGrantBytes, neededBytes);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
+  }
+
+  /** Returns what is granted beyond a request, so that the next large values need no round trip of their own. */
+  private aheadBytes(requestedBytes: number): number {
+    return requestedBytes > 0 && this.lendsSlack
+      ? Math.min(VALUES_AHEAD * requestedBytes, this.share.ampleGrantBytes)
+      : 0;
   }
 
   private lessBorrowed(deficitBytes: number): number {

@@ -106,9 +106,11 @@ export class PrimaryMemory implements SharedMemory {
     return Math.min(isLimited ? consumerReserveBytes : Infinity, this.addressSpace.slackBytes / 2);
   }
 
-  /** Returns whether values may grow through a change of this cost. */
-  hasSpaceFor(bytes: number): boolean {
-    return bytes <= this.allowanceBytes && this.pressure === 'none';
+  /** Whether every member that is short of memory lets growing writes continue (I213). */
+  get isSlackLent(): boolean {
+    const { memory, peers } = this.deps;
+    for (const peer of peers()) if (peer.pressure !== 'none' && !peer.lendsSlack) return false;
+    return !this.addressSpace.isShort && (memory.pressure === 'none' || memory.lendsSlack);
   }
 
   /** Whether background work may take memory on all members without causing a shortage (I79). */

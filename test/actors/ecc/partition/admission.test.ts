@@ -220,6 +220,9 @@ test.each([
     primary.memory.allowanceBytes = LARGEST_BYTES;
     primary.memory.pressure = 'relieving';
     expect([admit(SET, 100), admit(SET, 1_000)]).toEqual(['wait', verdict]);
+    // I213: between the watermarks it does not wait at all.
+    primary.memory.isSlackLent = true;
+    expect([admit(SET, 0), admission.tryAdmitFast(100)]).toEqual([verdict, verdict === 'now']);
     primary.memory.allowanceBytes = 0;
     expect(admit(SET, 1_000)).toBe('wait');
   },
@@ -272,7 +275,9 @@ describe('a full partition with compressed values', () => {
     };
     store.set('k', textOf(100_000));
     expect([2_000, 4_000, 6_000].map(admitsNoise)).toEqual([true, true, false]);
-    admission.onNoPressure();
+    Object.assign(primary.memory, { pressure: 'none' });
+    expect(admission.tryAdmitFast(1)).toBe(true);
+    Object.assign(primary.memory, { pressure: 'full' });
     expect(admitsNoise(6_000)).toBe(true);
   });
 });

@@ -35,7 +35,7 @@ export class FakePartition implements PrimaryPartition {
     mayEvictEarly: false,
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,
-    hasSpaceFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
+    isSlackLent: false,
     addressSpace: { isShort: false, pressure: 'none' as Pressure, onReclaim: (): void => undefined },
     isReleasing: false,
     releasingBytes: 0,

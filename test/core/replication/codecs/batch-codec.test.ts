@@ -116,6 +116,11 @@ test('a reply may report a lack of headroom (I79)', () => {
   expect(decode(Uint8Array.of(1, 28, 1, 8, 3, 1, 7, 20, 19))).toEqual([{ ...answer(3, 7, 20), lacksHeadroom: true }]);
 });
 
+test('a reply may report that a node lends its slack (I213)', () => {
+  const messages = [{ ...answer(3, 7, 20), pressure: 'relieving', lendsSlack: true } as const];
+  expect(decode(encode(messages))).toEqual(messages);
+});
+
 test('a reply may report a surplus, and an Append may return it (I110)', () => {
   const messages = [
     { ...answer(3, 7, 20), surplusBytes: 5_000_000 },

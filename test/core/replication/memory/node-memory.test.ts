@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { FEATURE_VERSIONS, featuresOf, MIN_CLUSTER_VERSION } from '../../../../src/base/features.js';
 import type { MemoryUser } from '../../../../src/core/replication/memory/held-memory.js';
 import { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
@@ -138,6 +139,34 @@ function withRecords(liveMib: number, deadMib: number, policy: EvictionPolicy = 
   memory.join({ sums, parityBytes: 0 });
   return memory;
 }
+
+/** Creates a node that is short of this share of its slack. */
+function shortOf(share: number, policy: EvictionPolicy = 'lru'): NodeMemory {
+  const { largestWriteBytes, slackBytes } = withRecords(0, 0, policy);
+  const memory = withRecords((largestWriteBytes + share * slackBytes) / MIB, 0, policy);
+  memory.features = featuresOf(FEATURE_VERSIONS.lentSlack);
+  return memory;
+}
+
+test('I213: a node that evicts lends half of its slack to growing writes', () => {
+  const states = [0.1, 0.45, 0.55].map((share) => shortOf(share));
+  expect(states.map(({ isShort }) => isShort)).toEqual([true, true, true]);
+  expect(states.map(({ lendsSlack }) => lendsSlack)).toEqual([true, true, false]);
+  expect([shortOf(0.1, 'ttl').lendsSlack, shortOf(0.1, 'noeviction').lendsSlack]).toEqual([true, false]);
+});
+
+test('I213: a node lends nothing while a larger write waits, or while its peers may not understand it', () => {
+  const [awaited, upgrading] = [shortOf(0.1), shortOf(0.1)];
+  awaited.recordDemand(awaited.slackBytes);
+  upgrading.features = featuresOf(MIN_CLUSTER_VERSION);
+  expect([awaited.lendsSlack, upgrading.lendsSlack]).toEqual([false, false]);
+});
+
+test('a grant for a large value covers the next ones too, until the second watermark', () => {
+  expect(shortOf(0.1).grantableBytes(MIB, 0)).toBeGreaterThan(4 * MIB);
+  expect(shortOf(0.6).grantableBytes(2 * MIB, 0)).toBe(2 * MIB);
+  expect(shortOf(0.1).grantableBytes(1_000, 0)).toBe(Math.floor(shortOf(0.1).usualGrantBytes));
+});
 
 test('I151: dead records take free memory and most of the slack, and cleaning begins before a shortage', () => {
   const stateWith = (deadMib: number): unknown => {
