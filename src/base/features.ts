@@ -32,6 +32,8 @@ export const FEATURE_VERSIONS = {
   parityOnDisk: 17,
   /** A member that evicts reports whether growing writes may continue meanwhile (I213). */
   lentSlack: 17,
+  /** A string of more than 64 MiB may be written and read whole. */
+  hugeValues: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

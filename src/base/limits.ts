@@ -11,7 +11,12 @@ export const LIMITS = {
   /** The maximum key length. The minimum is 1 byte. */
   maxKeyBytes: 64 * KIB,
   /** The maximum value length. A value may be empty. */
-  maxValueBytes: 64 * MIB,
+  maxValueBytes: 256 * MIB,
+  /**
+   * Limits what one step builds in memory: a whole collection, a document, a reply of a script, or the growth by a patch.
+   * Before cluster version 17 it limited values too.
+   */
+  maxAssembledBytes: 64 * MIB,
   /** Patches may extend a string to this length. It is then accessed only in ranges. */
   maxStringBytes: 512 * MIB,
   /**
@@ -111,8 +116,8 @@ export const LIMITS = {
   /** Limits the scan pages with values that one session has in flight, because each may copy a large value. */
   maxScansPerSession: 4,
   /**
-   * The maximum size of a gRPC message between a client and a node, in either direction: a value, its key and their
-   * framing.
+   * The maximum size of a gRPC message between a client and a node, in either direction. Only a Session carries
+   * values that do not fit, in pieces.
    */
   maxClientMessageBytes: 65 * MIB,
   /**
@@ -226,7 +231,7 @@ export const LIMITS = {
   /** The memory that a node's backlogs for absent holders may take, however little data it has. */
   minBacklogBytes: 32 * MIB,
   /**
-   * Limits the entries that one store change may produce: the largest value, the value that it replaces, and cleaning.
+   * Limits the entries that one store change may produce: a whole document, the value that it replaces, and cleaning.
    */
   maxEntriesPerChange: 256,
   /** Limits the segments in flight to one learner of one partition. */
@@ -331,7 +336,11 @@ export const LIMITS = {
   maxClientUnsentBytes: 8 * MIB,
 } as const;
 
-assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
+assert(
+  LIMITS.maxClientMessageBytes >= LIMITS.maxAssembledBytes + LIMITS.maxKeyBytes + KIB,
+  'a collection fits its message',
+);
+assert(LIMITS.maxValueBytes <= LIMITS.maxAtomicBytes, 'a transaction can write a value');
 assert(LIMITS.valuePieceBytes <= LIMITS.largeValueBytes, 'a large value is more than one piece');
 assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,
@@ -342,7 +351,7 @@ assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesInFlight, 'pieces in fli
 assert(LIMITS.largeValueBytes <= LIMITS.maxSessionBatchBytes, 'an unsplit value does not make a batch much larger');
 assert(LIMITS.maxScanPageBytes <= LIMITS.largeValueBytes, 'a page with a large value has no other entry');
 assert(
-  LIMITS.maxRequestBytesInFlight >= LIMITS.workingMemoryBytes + 2 * LIMITS.maxValueBytes + 64 * MIB,
+  LIMITS.maxRequestBytesInFlight >= LIMITS.workingMemoryBytes + LIMITS.maxValueBytes + 32 * MIB,
   'large values leave capacity for small requests',
 );
 assert(LIMITS.maxPeerMessageBytes >= LIMITS.maxClientMessageBytes, 'an accepted request fits a Raft message');
@@ -367,13 +376,16 @@ assert(LIMITS.maxUndecidedLogBytes < LIMITS.maxLearnerLogBytes, 'a learner decid
 assert(LIMITS.defaultRequestTimeoutMs <= LIMITS.maxRequestTimeoutMs, 'the default deadline is allowed');
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions < 31, 'a set of positions fits the bits of an integer');
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions <= LIMITS.maxNodes, 'a group fits its cluster');
-assert(LIMITS.maxEntriesPerChange * LIMITS.maxEntryBytes >= 2 * LIMITS.maxValueBytes, 'the largest change has indexes');
+assert(
+  LIMITS.maxEntriesPerChange * LIMITS.maxEntryBytes >= 2 * LIMITS.maxAssembledBytes,
+  'the largest change has indexes',
+);
 assert(LIMITS.maxDataMessageBytes >= LIMITS.maxLargeChangeBytes + 8 * MIB, 'a change of a hash fits a message');
 assert(
   LIMITS.maxDataMessageBytes > LIMITS.maxLargeChangeBytes + LIMITS.maxPatchBytes + LIMITS.maxTransactionBytes,
   'all writes of a transaction fit a message',
 );
-assert(LIMITS.maxLargeChangeBytes < LIMITS.maxValueBytes, 'a write of large elements fits a client message');
+assert(LIMITS.maxLargeChangeBytes < LIMITS.maxAssembledBytes, 'a write of large elements fits a client message');
 assert(LIMITS.maxEntryBytes >= 4 * LIMITS.maxKeyBytes, 'an entry holds records of the longest key');
 assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame holds a single message');
 assert(LIMITS.maxLinkUnsentBytes >= 2 * LIMITS.maxDataMessageBytes, 'a message can wait behind another');

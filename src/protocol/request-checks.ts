@@ -23,11 +23,11 @@ export function checkValueBytes(bytes: number, maxBytes: number = LIMITS.maxValu
   );
 }
 
-/** Returns the error for a read of more than `LIMITS.maxValueBytes` of a long string (segments/extents.ts). */
-export function tooLongToRead(bytes: number): DcacheError {
+/** Returns the error for a read of more than `maxBytes` of a long string (segments/extents.ts). */
+export function tooLongToRead(bytes: number, maxBytes: number = LIMITS.maxValueBytes): DcacheError {
   return new DcacheError(
     'VALUE_TOO_LARGE',
-    `${bytes} bytes of a string cannot be read at once, at most ${LIMITS.maxValueBytes}: read it in parts with GETRANGE`,
+    `${bytes} bytes of a string cannot be read at once, at most ${maxBytes}: read it in parts with GETRANGE`,
   );
 }
 

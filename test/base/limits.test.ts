@@ -5,8 +5,8 @@ test.each(Object.entries(LIMITS))('%s is a positive integer', (_name, limit) => 
   expect(Number.isSafeInteger(limit) && limit > 0).toBe(true);
 });
 
-test('the largest key with the largest value fits every limit between client and log', () => {
-  const largest = LIMITS.maxKeyBytes + LIMITS.maxValueBytes;
+test('the largest request that is sent whole fits every limit between client and log', () => {
+  const largest = LIMITS.maxKeyBytes + LIMITS.maxAssembledBytes;
   const limits = [
     LIMITS.maxClientMessageBytes,
     LIMITS.maxPeerMessageBytes,

@@ -75,11 +75,12 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     await refused(ask('append', { key: bad, value: EMPTY_BYTES }), code);
   });
 
-  test('a value that is too long is refused', fullSize, async () => {
-    const value = Buffer.alloc(LIMITS.maxValueBytes + 1);
-    await refused(ask('set', { key, value, ...NO_TTL }), 'VALUE_TOO_LARGE');
-    await refused(ask('append', { key, value }), 'VALUE_TOO_LARGE');
-    expect(await client().exists(key)).toBe(false);
+  test('a value that is too long for a unary reply is refused with the way out', fullSize, async () => {
+    const long = freshKey();
+    await ask('set', { key: Buffer.from(long), value: Buffer.alloc(LIMITS.maxAssembledBytes), ...NO_TTL });
+    await client().append(long, 'x');
+    await refused(ask('get', { key: Buffer.from(long) }), 'VALUE_TOO_LARGE');
+    await client().delete(long);
   });
 
   test('a message that is too long is refused', fullSize, async () => {

@@ -38,7 +38,7 @@ export function retryWindowOf(request: KvRequest): number {
 
 function bytesToMove(request: KvRequest): number {
   // These write the whole value anew, and nobody knows here how large it is.
-  if (request.type === 'append' || request.type === 'overwrite') return LIMITS.maxValueBytes / 2;
+  if (request.type === 'append' || request.type === 'overwrite') return LIMITS.maxAssembledBytes / 2;
   const bytes = requestBytes(request);
   const isLarge = bytes > LIMITS.largeValueBytes || (request.type === 'get' && request.ifLarge === 'claimed');
   // A large value shares its connection with all others that have been granted memory.

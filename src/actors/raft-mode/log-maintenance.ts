@@ -4,7 +4,8 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import { NEWEST_FORMATS } from '../../core/store/formats.js';
+import { appliedVersion, featuresOf } from '../../base/features.js';
+import { formatRulesFor } from '../../core/store/formats.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { limitWithSlack, type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
@@ -111,7 +112,7 @@ export class LogMaintenance {
       maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
       policy,
       ...(policy === 'lru' && { keepsLarge: true }),
-      ...NEWEST_FORMATS,
+      ...formatRulesFor(featuresOf(appliedVersion(this.deps.view()))),
       ...(policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

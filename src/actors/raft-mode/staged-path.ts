@@ -273,6 +273,7 @@ export class StagedPath {
       events: outcome.events ?? [],
       growthBytes,
       mayUseReserve: outcome.mayUseReserve === true,
+      ...(store instanceof SegmentKvStore && { maxValueBytes: store.segmentStore.maxValueBytes }),
     };
     if (!(store instanceof SegmentKvStore) || !this.reservesCompressed) return yield* planBatch(effects, sizes);
     const { limiter, allocator, values, partition } = store.segmentStore;

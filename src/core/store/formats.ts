@@ -2,10 +2,11 @@
  * This module lists the formats that a store may write and the rules by which it decides, beyond those of the first
  * release.
  *
- * Raft replicas must decide alike, so they take the *rules* from the log. Every leader logs all of them, but the
+ * Raft replicas must decide alike, so they take the *rules* from the log. A leader logs all that its cluster knows, and the
  * entries of earlier releases are replayed by the rules of their time. In ecc mode only a primary decides, and it always
  * has the newest formats (`adoptPrimaryFormats`).
  */
+import type { Features } from '../../base/features.js';
 
 export class Formats {
   /** Collections may have any size, are deleted by removing their heads, and are evicted last. */
@@ -36,6 +37,8 @@ export class Formats {
   summarizesHeads = false;
   /** Bytes at the end of a string go into its tail (segments/tails.ts). */
   appendsTails = false;
+  /** Strings have up to `LIMITS.maxValueBytes`. In ecc mode that depends on the cluster's version (`SharedMemory`). */
+  hasHugeValues = false;
 
   // The remaining fields apply only in ecc mode.
 
@@ -72,6 +75,7 @@ export const FORMAT_RULES = [
   'comparesStored',
   'summarizesHeads',
   'appendsTails',
+  'hasHugeValues',
 ] as const satisfies readonly (keyof Formats)[];
 
 type FormatRule = (typeof FORMAT_RULES)[number];
@@ -88,5 +92,9 @@ export function formatRulesOf(level: number): FormatRules {
   return rules;
 }
 
-/** The rules that a Raft leader logs. */
 export const NEWEST_FORMATS = formatRulesOf(FORMAT_RULES.length);
+
+/** Returns the rules that a Raft leader logs, which are those that all nodes know. */
+export function formatRulesFor({ hugeValues }: Features): FormatRules {
+  return hugeValues ? NEWEST_FORMATS : formatRulesOf(FORMAT_RULES.indexOf('hasHugeValues'));
+}

@@ -234,6 +234,10 @@ export class ClientServer {
       return readAfterMismatch(request, failure, execute);
     });
     assert(reply.type !== 'pinned', 'a unary get does not ask for a pinned value');
+    if (reply.type === 'get' && (reply.value?.length ?? 0) > LIMITS.maxAssembledBytes) {
+      const problem = `a unary call returns at most ${LIMITS.maxAssembledBytes} bytes`;
+      throw new DcacheError('VALUE_TOO_LARGE', `${problem}: read the value in ranges, or through a Session`);
+    }
     return writeReply(reply);
   }
 

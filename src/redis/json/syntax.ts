@@ -28,8 +28,10 @@ export const SHORT_ESCAPES: ReadonlyMap<number, number> = new Map(
 export class JsonError extends Error {}
 
 export function checkDocumentBytes(bytes: number): void {
-  if (bytes > LIMITS.maxValueBytes)
-    throw new JsonError(`the document would have more than ${LIMITS.maxValueBytes} bytes; split it over several keys`);
+  if (bytes > LIMITS.maxAssembledBytes)
+    throw new JsonError(
+      `the document would have more than ${LIMITS.maxAssembledBytes} bytes; split it over several keys`,
+    );
 }
 
 /** Returns the stored form of a string, with its quotes. */

@@ -126,7 +126,7 @@ function* decodeJson(body: DumpReader): Paced<Uint8Array> {
   for (const part of RDB_CODECS.json.open(body).parts) {
     if (text.length > 0 || part.length === 0) yield;
     yield* writeRawPaced(text, part);
-    if (text.length > LIMITS.maxValueBytes) break;
+    if (text.length > LIMITS.maxAssembledBytes) break;
   }
   const stored = yield* importJson(text.written());
   if (typeof stored === 'string') throw new DumpError(`ERR Bad data format: ${stored}`);

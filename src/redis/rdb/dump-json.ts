@@ -26,7 +26,7 @@ const NAME_BITS = Buffer.from('ReJSON-RLAA', 'base64url').readBigUInt64BE();
 const ID = { version2: NAME_BITS + 2n, version3: NAME_BITS + 3n, version4: NAME_BITS + 4n } as const;
 const ITEM = { end: 0, unsigned: 2, string: 5 } as const;
 /** More CBOR certainly gives too long a text. It is passed on as it is, and refused for its length. */
-const MAX_CBOR_BYTES = 4 * LIMITS.maxValueBytes;
+const MAX_CBOR_BYTES = 4 * LIMITS.maxAssembledBytes;
 
 export function isJson(type: number, body: Buffer | Scratch): boolean {
   return type === TYPE.module && Object.values(ID).includes(new DumpReader(body, 0).longLength());

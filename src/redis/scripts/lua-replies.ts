@@ -23,10 +23,10 @@ const PIECE_BYTES = 16 * 1024;
  */
 export function luaReply(value: Value, client: Protocol, scriptProtocol: Protocol, maxBytes: number): Uint8Array {
   if (typeof value === 'number') return Buffer.from(integer(value), 'latin1');
-  const encoder = new LuaReplyEncoder(value, client, scriptProtocol, Math.min(maxBytes, LIMITS.maxValueBytes));
+  const encoder = new LuaReplyEncoder(value, client, scriptProtocol, Math.min(maxBytes, LIMITS.maxAssembledBytes));
   let text = '';
   while (!encoder.isDone) text += encoder.next();
-  if (text.length > LIMITS.maxValueBytes) throw new ReplyTooLarge();
+  if (text.length > LIMITS.maxAssembledBytes) throw new ReplyTooLarge();
   return Buffer.from(text, 'latin1');
 }
 

@@ -162,7 +162,7 @@ export function* allPartsOf(entry: RdbKey, maxSetBytes: number): Generator<Sampl
   if (value.of !== undefined) {
     for (const fields of groupsOf(value.fields(), Infinity, MEASURED_BYTES, (field) => (field ? fieldBytes(field) : 0)))
       yield { ...part, bytes: encodeFields(fields.filter((field) => field !== undefined)) };
-  } else if (value.length <= Math.min(maxSetBytes, LIMITS.maxValueBytes)) {
+  } else if (value.length <= Math.min(maxSetBytes, LIMITS.maxAssembledBytes)) {
     yield { ...part, bytes: concatBytes([...value.parts()]) };
   } else {
     for (const patches of groupsOf(patchesOf(key, value), Infinity, MEASURED_BYTES, (patch) => patch.value.length))

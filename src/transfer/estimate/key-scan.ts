@@ -79,7 +79,7 @@ async function sizesOf(connection: RedisConnection, names: readonly Buffer[]): P
     return type === 'none' ? [] : { name, type: typeNamed(type) ?? String(type), usage: usages[i] ?? 0 };
   });
   const asked = keys.flatMap(({ name, type, usage }) => {
-    const needsLength = usage === 0 || (type === 'string' && usage > LIMITS.maxValueBytes);
+    const needsLength = usage === 0 || (type === 'string' && usage > LIMITS.maxAssembledBytes);
     return needsLength && isSupportedType(type) ? [[TRANSFER_TYPES[type].lengthCall(name), name] as const] : [];
   });
   const replies = await connection.sendAll(asked.map(([redisCall]) => redisCall));

@@ -159,8 +159,8 @@ export class SourceCheck {
     if (!isSupportedType(type)) return;
     let problem = problemOf(name, stringBytes);
     // Only reading a whole document gives the length of its text, and that would block the source.
-    if (asDocument(type) !== undefined && bytes > LIMITS.maxValueBytes)
-      problem ??= `the document takes ${bytes} bytes of memory, and its text (JSON.GET) may have at most ${LIMITS.maxValueBytes}`;
+    if (asDocument(type) !== undefined && bytes > LIMITS.maxAssembledBytes)
+      problem ??= `the document takes ${bytes} bytes of memory, and its text (JSON.GET) may have at most ${LIMITS.maxAssembledBytes}`;
     if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
       this.problems.add(`"${formatLine(name.subarray(0, 60))}": ${problem}`);
   }

@@ -48,7 +48,8 @@ export async function fetchCopies(source: RedisConnection, keys: readonly Source
       source,
       own.map(({ key }) => key),
     );
-    if (sizes.some((size) => size > LIMITS.maxValueBytes)) throw new ResyncNeeded('a write to a large key has failed');
+    if (sizes.some((size) => size > LIMITS.maxAssembledBytes))
+      throw new ResyncNeeded('a write to a large key has failed');
     const fetched: Promise<KeyCopy>[] = [];
     for (const [i, key] of own.entries()) {
       if (bytes >= COPIED_BYTES) break;

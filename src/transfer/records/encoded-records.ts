@@ -45,7 +45,7 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     return { value: value.bytes() };
   }
   if (value.dataType === 'json') {
-    if (value.length > LIMITS.maxValueBytes) return refuse('the document', value.length, LIMITS.maxValueBytes);
+    if (value.length > LIMITS.maxAssembledBytes) return refuse('the document', value.length, LIMITS.maxAssembledBytes);
     const text = yield* importJson(value.bytes());
     if (typeof text === 'string') return void leftOut.addRefused(name, `the document is invalid: ${text}`);
     return { value: Buffer.from(text.buffer, text.byteOffset, text.length), as: 'json' };

@@ -158,7 +158,7 @@ export class RecordWriter {
 
   private writeString(key: Buffer, content: Buffer | LargeString, lifetime: Lifetime): Promise<unknown> {
     const prefersParts = content.length > this.maxSetBytes && key.length <= longestPatchedKey(STANDARD_LAYOUT);
-    if (prefersParts || content.length > LIMITS.maxValueBytes) {
+    if (prefersParts || content.length > LIMITS.maxAssembledBytes) {
       const long = Buffer.isBuffer(content) ? { length: content.length, parts: () => [content] } : content;
       const cancelWarning = this.host?.noteOnExit(partialKeyWarning(key));
       return writeLongString(this.ask, key, long, lifetime, (attempt) => this.retries.run(attempt)).finally(

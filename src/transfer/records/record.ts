@@ -125,7 +125,10 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
 
 /** Returns the record as a hash with these fields. Throws RecordError. */
 export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord {
-  checkValueBytes(fields.reduce((sum, field) => sum + fieldBytes(field), 0));
+  checkValueBytes(
+    fields.reduce((sum, field) => sum + fieldBytes(field), 0),
+    LIMITS.maxAssembledBytes,
+  );
   return { ...record, fields };
 }
 
@@ -135,7 +138,7 @@ export function recordOf(fields: Fields): KvRecord {
   const value = bytesOf(fields, 'value');
   if (key.length > LIMITS.maxKeyBytes)
     throw new RecordError(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
-  checkValueBytes(value.length);
+  checkValueBytes(value.length, LIMITS.maxValueBytes);
   const record = { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
   // `dumpedMs` is a copy of the dumped TTL. A user's script may edit or remove only `ttlMs`.
   const isEdited = !isNoExpiry(fields.dumpedMs) && numberOf(fields.dumpedMs) !== record.ttlMs;
@@ -158,9 +161,9 @@ function databaseIn({ db }: Fields): number {
   throw new RecordError(`db is ${JSON.stringify(db)}; databases are 0 to ${DATABASES - 1}`);
 }
 
-function checkValueBytes(bytes: number): void {
-  if (bytes <= LIMITS.maxValueBytes) return;
-  throw new RecordError(`the value has ${bytes} bytes; a value has at most ${LIMITS.maxValueBytes}`);
+function checkValueBytes(bytes: number, maxBytes: number): void {
+  if (bytes <= maxBytes) return;
+  throw new RecordError(`the value has ${bytes} bytes; a value has at most ${maxBytes}`);
 }
 
 /** Returns the TTL in ms, or undefined if the key does not expire. */

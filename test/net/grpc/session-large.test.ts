@@ -105,7 +105,7 @@ test('the old value of a set and the only entry of a page are chunked as well', 
 });
 
 test('a small request is answered while a large value is in transit, in either direction', async () => {
-  const value = Buffer.alloc(LIMITS.maxValueBytes, 1);
+  const value = Buffer.alloc(LIMITS.maxAssembledBytes, 1);
   const order: string[] = [];
   const up = ask(set('k', value)).then(() => order.push('up'));
   await ask({ type: 'count' }).then(() => order.push('count'));
@@ -179,7 +179,7 @@ describe('a request that is aborted half-way', () => {
 
   test('because the client dies: none of it is applied', async () => {
     const dying = new SessionClient(node.address);
-    const lost = dying.execute(set('k', Buffer.alloc(LIMITS.maxValueBytes, 1)), TIMEOUT_MS, false);
+    const lost = dying.execute(set('k', Buffer.alloc(LIMITS.maxAssembledBytes, 1)), TIMEOUT_MS, false);
     await dying.execute({ type: 'count' }, TIMEOUT_MS, false);
     dying.close();
     await expect(lost).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
@@ -188,7 +188,7 @@ describe('a request that is aborted half-way', () => {
   });
 
   test('because the node dies: the write is definitely not applied', async () => {
-    const lost = ask(set('k', Buffer.alloc(LIMITS.maxValueBytes, 1)));
+    const lost = ask(set('k', Buffer.alloc(LIMITS.maxAssembledBytes, 1)));
     const refused = expect(lost).rejects.toMatchObject({ outcome: 'not-done' });
     await ask({ type: 'count' });
     await node.kill();

@@ -12,7 +12,7 @@ test.each([[['MEMORY', 'JSON.DEBUG']], [['JSON.DEBUG']]])(
     const redis = await FakeRedis.open({ fits: { type: 'ReJSON-RL' }, large: { type: 'ReJSON-RL' } });
     onTestFinished(() => redis.close());
     redis.answer = (name, [, key]) =>
-      known.includes(name) ? `:${LIMITS.maxValueBytes + (key === 'large' ? 1 : -1_000)}\r\n` : undefined;
+      known.includes(name) ? `:${LIMITS.maxAssembledBytes + (key === 'large' ? 1 : -1_000)}\r\n` : undefined;
     const source = await RedisSource.open(parseRedisAddress(`redis://127.0.0.1:${redis.port}`), 5_000);
     const { problems } = await new SourceCheck().run(source, DEFAULT_DESTINATION, SILENT).finally(() => source.close());
     expect(problems.filter((problem) => problem.includes('document'))).toEqual([

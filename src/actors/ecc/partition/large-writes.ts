@@ -9,7 +9,6 @@
  */
 import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
@@ -116,7 +115,7 @@ export class LargeWrites {
     const { valueBytes, version } = store.entry;
     const offset = request.type === 'append' ? valueBytes : request.offset;
     const end = offset + request.value.length;
-    if (Math.max(valueBytes, end) > LIMITS.maxValueBytes || request.value.length === 0) return undefined;
+    if (Math.max(valueBytes, end) > store.maxValueBytes || request.value.length === 0) return undefined;
     const value = new Uint8Array(Math.max(valueBytes, end));
     this.changes.set(pending, new ChangedValue(value, store.entry.pin(), { bytes: request.value, offset }));
     const condition = { type: 'version', version } as const;

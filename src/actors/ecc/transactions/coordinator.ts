@@ -350,6 +350,7 @@ export class Coordinator {
     return new StagedAttempt({
       ...deps,
       limitedStore: isLimited ? this.deps.primary.store : undefined,
+      maxValueBytes: this.deps.primary.store.maxValueBytes,
       slackBytes: this.deps.transactions.slackBytes(),
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,

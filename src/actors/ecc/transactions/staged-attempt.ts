@@ -51,6 +51,8 @@ export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
   /** Home's store, if memory is limited and all nodes spare a request's keys (I80). Its settings stand for all. */
   readonly limitedStore: SegmentStore | undefined;
+  /** The longest string that all nodes can store. */
+  readonly maxValueBytes: number;
   /** The slack of this node, which stands for that of all. */
   readonly slackBytes: number;
   readonly sizes: StepSizes;
@@ -272,6 +274,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
         ...part,
         compressedSize,
         store,
+        maxValueBytes: this.deps.maxValueBytes,
         mayUseReserve: this.mayUseReserve,
         growthBytes: growthOf.get(part) ?? 0,
         stored: (name) => storedForOwner(stored(name), part.skewMs),

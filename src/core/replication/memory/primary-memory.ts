@@ -251,6 +251,10 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.memory.rules.evictsCollections;
   }
 
+  get hasHugeValues(): boolean {
+    return this.deps.memory.features.hugeValues;
+  }
+
   get policy(): EvictionPolicy {
     return this.deps.memory.rules.policy;
   }

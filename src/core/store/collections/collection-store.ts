@@ -175,7 +175,9 @@ export class CollectionStore {
    */
   private hasAnySize(hash: StoredCollection | undefined): boolean {
     if (this.deps.limiter.formats.supportsCollections) return true;
-    return hash !== undefined && (hash.valueBytes > LIMITS.maxValueBytes || hash.pageBuckets + hash.overflowBytes > 0);
+    return (
+      hash !== undefined && (hash.valueBytes > LIMITS.maxAssembledBytes || hash.pageBuckets + hash.overflowBytes > 0)
+    );
   }
 
   /** Returns the most that `rename` writes for the collection whose first record is `partition.found`. */
@@ -272,7 +274,7 @@ export class CollectionStore {
   /** Returns whether a draft may be written without `makeSpace`. */
   canAppend({ valueBytes }: CollectionDraft, { bytes }: HashPlan): boolean {
     const { limiter, placement } = this.deps;
-    const isAllowed = limiter.formats.supportsCollections || valueBytes <= LIMITS.maxValueBytes;
+    const isAllowed = limiter.formats.supportsCollections || valueBytes <= LIMITS.maxAssembledBytes;
     return isAllowed && !limiter.isLimited && bytes <= placement.availableBytes('write');
   }
 
@@ -289,8 +291,8 @@ export class CollectionStore {
     nowMs: number,
   ): boolean {
     const { partition, allocator } = this.deps;
-    if (draft.valueBytes > LIMITS.maxValueBytes && !this.hasAnySize(before)) {
-      throw tooLarge(`the hash would have ${draft.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`);
+    if (draft.valueBytes > LIMITS.maxAssembledBytes && !this.hasAnySize(before)) {
+      throw tooLarge(`the hash would have ${draft.valueBytes} bytes, at most ${LIMITS.maxAssembledBytes} are allowed`);
     }
     const { bytes, largestBytes } = plan;
     // A transaction is admitted as a whole, and none of its parts may be refused.

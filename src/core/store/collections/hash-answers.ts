@@ -116,7 +116,7 @@ export function bucketsFor(hash: BucketSource, query: FieldQuery): Iterable<numb
     case 'all':
     case 'any':
       // No reply can be this large.
-      if (hash.valueBytes > LIMITS.maxValueBytes) return [];
+      if (hash.valueBytes > LIMITS.maxAssembledBytes) return [];
       return Array.from({ length: bucketCount(hash) }, (_, index) => bucketAt(hash, index));
     case 'some':
       return [scanRangeAt(query.at, hash.buckets).bucket];

@@ -29,7 +29,7 @@ export type UploadState =
 
 /** Allocates the buffer for an encoded write, whose size comes from a log or snapshot. */
 export function bufferForWrite(totalBytes: number, filledBytes: number): Uint8Array {
-  if (totalBytes > LIMITS.maxValueBytes || filledBytes > totalBytes)
+  if (totalBytes > LIMITS.maxAssembledBytes || filledBytes > totalBytes)
     throw new MalformedBytes(`an uploaded write of ${totalBytes} bytes`);
   return new Uint8Array(totalBytes);
 }

@@ -17,7 +17,7 @@ export const append = {
     const { key, value: addition } = request;
     const before = keys.findString(key);
     const valueBytes = (before === undefined ? 0 : keys.segments.entry.valueBytes) + addition.length;
-    const refusal = lengthRefusal(valueBytes);
+    const refusal = lengthRefusal(valueBytes, keys.segments.maxValueBytes);
     if (refusal !== undefined) return refusal;
     const patched = keys.tryPatch(request);
     if (patched !== undefined) return patched;
@@ -35,7 +35,7 @@ export const overwrite = {
   writes: 'value',
   writtenBytes(request, before) {
     const { offset, value, removedBytes = value.length } = request;
-    return Math.min(Math.max(before - removedBytes, offset) + insertedBytesOf(request), LIMITS.maxValueBytes);
+    return Math.min(Math.max(before - removedBytes, offset) + insertedBytesOf(request), LIMITS.maxAssembledBytes);
   },
   replyBytes: () => 0,
   decide(keys, request) {
@@ -46,7 +46,7 @@ export const overwrite = {
     if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
     const patched = offset + patch.length <= LIMITS.maxStringBytes ? keys.tryPatch(request) : undefined;
     if (patched !== undefined) return patched;
-    const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length));
+    const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length), keys.segments.maxValueBytes);
     if (refusal !== undefined) return refusal;
     const value = overwritten(before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), offset, patch);
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
@@ -92,10 +92,7 @@ export function overwritten(before: Uint8Array, offset: number, patch: Uint8Arra
 }
 
 /** Returns the refusal for a write that produces a value of `valueBytes`, or undefined if that size is allowed. */
-export function lengthRefusal(valueBytes: number): Rejection | undefined {
-  if (valueBytes <= LIMITS.maxValueBytes) return undefined;
-  return rejected(
-    'VALUE_TOO_LARGE',
-    `the value would have ${valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`,
-  );
+export function lengthRefusal(valueBytes: number, maxBytes: number = LIMITS.maxValueBytes): Rejection | undefined {
+  if (valueBytes <= maxBytes) return undefined;
+  return rejected('VALUE_TOO_LARGE', `the value would have ${valueBytes} bytes, at most ${maxBytes} are allowed`);
 }

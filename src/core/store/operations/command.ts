@@ -86,7 +86,7 @@ export type ValueWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<T
  */
 export interface ValueKeys extends HexRule {
   /** The storage operations. `entry` is the last result of `find`. */
-  readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun'> & {
+  readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun' | 'maxValueBytes'> & {
     readonly entry: Pick<StoredEntry, 'value' | 'copyOfValue' | 'part' | 'valueBytes'>;
   };
   /** The store's clock. */

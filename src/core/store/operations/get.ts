@@ -50,19 +50,22 @@ export const get = {
     const { collection, version } = entry;
     const held = collection ?? entry.document;
     if (hash?.type !== 'any' && held !== (hash === undefined ? as : (hash.of ?? 'hash'))) return wrongType(held);
-    if (collection === undefined && entry.valueBytes > LIMITS.maxValueBytes) {
+    if (collection === undefined && entry.valueBytes > LIMITS.maxAssembledBytes) {
+      const { maxValueBytes } = keys.segments.limiter;
       const [from, end] = partOf(entry.valueBytes, (hash === undefined && range) || { first: 0, last: -1 });
-      if (end - from > LIMITS.maxValueBytes) return rejected('VALUE_TOO_LARGE', tooLongToRead(end - from).message);
+      if (end - from > maxValueBytes)
+        return rejected('VALUE_TOO_LARGE', tooLongToRead(end - from, maxValueBytes).message);
     }
-    if ((hash?.type === 'all' || hash?.type === 'any') && entry.valueBytes > LIMITS.maxValueBytes) {
-      const message = `the collection has ${entry.valueBytes} bytes, and at most ${LIMITS.maxValueBytes} can be read in one request`;
+    const isWhole = hash?.type === 'all' || hash?.type === 'any';
+    if (isWhole && collection !== undefined && entry.valueBytes > LIMITS.maxAssembledBytes) {
+      const message = `the collection has ${entry.valueBytes} bytes, and at most ${LIMITS.maxAssembledBytes} can be read in one request`;
       return rejected('VALUE_TOO_LARGE', `${message}: read it in parts, with HSCAN or LRANGE`);
     }
     const takesMemory = hash === undefined ? entry.mayHaveCompressedPages : hash.type === 'all';
     if (takesMemory && ifLarge === 'describe' && entry.valueBytes > LIMITS.largeValueBytes)
       return { type: 'inspect', found: true, version, valueBytes: entry.valueBytes, ttlMs: null, expiresAtMs: null };
     const wallMs = keys.segments.clockAt(nowMs) - keys.clockOffsetMs;
-    if ((hash?.type === 'all' || hash?.type === 'any') && entry.hasExpiringFields) {
+    if (isWhole && entry.hasExpiringFields) {
       const value = unexpired(entry.copyOfValue(), wallMs);
       return { type: 'get', value: hash.type === 'any' ? encodeAny(collection, value) : value, version };
     }
@@ -159,13 +162,13 @@ function answerQuery(
   const expiryTimes = stored.sweep && query.names.map((name) => stored.expiryOf(name));
   const values = query.names.map((name, i) => {
     if ((expiryTimes?.[i] ?? Infinity) <= wallMs) return undefined;
-    const value = bytes > LIMITS.maxValueBytes ? null : stored.storedValue(name);
+    const value = bytes > LIMITS.maxAssembledBytes ? null : stored.storedValue(name);
     if (value === undefined) throw new BucketMissing();
     bytes += value === null ? 0 : lengthOf(value);
     return value ?? undefined;
   });
-  if (bytes <= LIMITS.maxValueBytes) return { type: 'get', value: encodeValues(values, expiryTimes), version };
-  return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxValueBytes} bytes: request fewer at a time`);
+  if (bytes <= LIMITS.maxAssembledBytes) return { type: 'get', value: encodeValues(values, expiryTimes), version };
+  return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxAssembledBytes} bytes: request fewer at a time`);
 }
 
 /** Returns the start and the exclusive end of a range within a value of `valueBytes`. */

@@ -218,6 +218,11 @@ export class OverlayKey implements ValueKeys {
     );
   }
 
+  /** The plan of a batch applies the lower limit of a cluster that is being upgraded. */
+  get maxValueBytes(): number {
+    return LIMITS.maxValueBytes;
+  }
+
   get segments(): this {
     return this;
   }
@@ -252,7 +257,7 @@ export class OverlayKey implements ValueKeys {
   range(range: NonNullable<GetRequest['range']>): Uint8Array {
     const { content, valueBytes } = this;
     const [from, end] = partOf(valueBytes, range);
-    if (valueBytes > LIMITS.maxValueBytes) {
+    if (valueBytes > LIMITS.maxAssembledBytes) {
       if (end - from > LIMITS.maxValueBytes) throw tooLongToRead(end - from);
       if (end - from > LIMITS.maxTransactionBytes) this.overlay.listener?.onLargeElements(end - from);
       return this.patched?.string.read(from, end) ?? this.readStored(from, end);
@@ -524,8 +529,9 @@ export class OverlayKey implements ValueKeys {
     const reply = this.read(as === undefined || request.hash !== undefined ? request : { as, ...request });
     if (reply.type === 'rejected') throw errorOf(reply);
     assert(reply.type === 'get', 'a get is answered by a get');
-    // A long string counts like the largest value, so that BITCOUNT can go through all of it.
-    const maxBytes = request.range === undefined ? this.storedBytes : Math.min(this.storedBytes, LIMITS.maxValueBytes);
+    // The ranges of a long string count only in part, so that BITCOUNT can go through all of it.
+    const maxBytes =
+      request.range === undefined ? this.storedBytes : Math.min(this.storedBytes, LIMITS.maxAssembledBytes);
     const bytes = Math.min(reply.value?.length ?? 0, maxBytes - this.readBytes);
     this.readBytes += bytes;
     this.overlay.usage.readBytes += bytes;

@@ -12,7 +12,6 @@
  * `lru` evicts a fragment whose head is not local without it. The value then no longer exists, and its other parts are
  * evicted when their segments come up.
  */
-import { LIMITS } from '../../../base/limits.js';
 import { findHead } from '../collections/bucket-records.js';
 import { locationAt, STANDARD_LAYOUT } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
@@ -43,8 +42,8 @@ import { VictimSegments } from './victim-segments.js';
 
 /** The most bytes of records that cannot be evicted yet which one call moves. */
 const MAX_KEPT_BYTES = 256 * 1024;
-/** The maximum number of segments that one call skips: twice as many as the largest value fills. */
-const MAX_SKIPPED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
+/** One call skips at most twice as many segments as the largest value fills. */
+const SKIPPED_PER_VALUE_BYTE = 2 / STANDARD_LAYOUT.largestBytes;
 /** After searching this many protected segments, one call leaves each further one at its first protected record. */
 const MAX_SEARCHED = 4;
 /**
@@ -217,10 +216,11 @@ export class Evictor {
 
   private evictColdest(isLastResort: boolean, stepBytes?: number): number {
     const spared = this.newSpared(new Set(), stepBytes);
+    const maxSkipped = SKIPPED_PER_VALUE_BYTE * this.limiter.maxValueBytes;
     for (;;) {
       const segment =
         this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? spared.protectedIn ?? NO_NUMBERS);
-      if (segment === undefined || (spared.skipped?.size ?? 0) > MAX_SKIPPED) {
+      if (segment === undefined || (spared.skipped?.size ?? 0) > maxSkipped) {
         if ((spared.skipped?.size ?? 0) === 0) return 0;
         // All values are recently used, but one must be evicted.
         spared.skipped = undefined;
@@ -232,7 +232,7 @@ export class Evictor {
       if (mayWait && this.offset === 0 && segment.liveBytes > leftBytes) return 0;
       const bytes = this.evictNextIn(segment, spared, this.limiter.maxHeadlessMoves(segment.length));
       if (bytes === 'exempt') return Math.ceil(segment.length * SCANNED_SHARE);
-      if (bytes === 'protected' && (spared.protectedIn ??= new Set()).add(segment.number).size > MAX_SKIPPED) return 0;
+      if (bytes === 'protected' && (spared.protectedIn ??= new Set()).add(segment.number).size > maxSkipped) return 0;
       if (bytes === 'in-use' || bytes === 'protected') {
         spared.skipped?.add(segment.number);
         this.segmentSerial = 0;

@@ -7,6 +7,7 @@
  * Part of the limit is reserved: one segment, so that cleaning always has somewhere to move records, and a share for
  * dead bytes, without which cleaning would move almost everything to gain almost nothing.
  */
+import { LIMITS } from '../../../base/limits.js';
 import { FORMAT_RULES, type FormatRules, type Formats } from '../formats.js';
 import { MAX_STORE_BYTES, type SegmentLayout } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
@@ -87,6 +88,8 @@ export interface SharedMemory {
   readonly policy: EvictionPolicy;
   /** See `MemoryRules.evictsCollections`. */
   readonly evictsCollections?: boolean | undefined;
+  /** See `Formats.hasHugeValues`. */
+  readonly hasHugeValues?: boolean;
   /** Whether memory is so low on some node that cleaning should run ahead of need. */
   readonly isTight: boolean;
   /** Whether so much memory is free that cleaning may be deferred. */
@@ -159,6 +162,11 @@ export class MemoryLimiter {
 
   set evictsCollections(evicts: boolean) {
     this.evictsOwnCollections = evicts;
+  }
+
+  /** The length of the longest string that may be written or read whole. */
+  get maxValueBytes(): number {
+    return (this.shared?.hasHugeValues ?? this.formats.hasHugeValues) ? LIMITS.maxValueBytes : LIMITS.maxAssembledBytes;
   }
 
   /**

@@ -127,8 +127,8 @@ class Page {
     entry.location = location;
     const { isHash, collection, document: as } = entry;
     if (as !== undefined && request.withValues && request.withHashes !== true) return true;
-    if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
-    const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
+    if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes, store.maxValueBytes);
+    const withValue = request.withValues && (collection === undefined || entry.valueBytes <= LIMITS.maxAssembledBytes);
     if (isHash && request.withValues) {
       if (!wantsCollections(request) || (withValue && store.hashes.found(key).isBroken)) return true;
       store.lookUp(key, store.clockMs);
@@ -160,8 +160,8 @@ function wantsCollections({ withHashes, skipsCollections }: ScanRequest): boolea
   return withHashes === true && skipsCollections !== true;
 }
 
-function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
-  const problem = `the string ${formatLine(displayName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
+function tooLongToScan(key: Uint8Array, bytes: number, maxBytes: number): DcacheError {
+  const problem = `the string ${formatLine(displayName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${maxBytes}`;
   return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
 }
 

@@ -9,8 +9,8 @@
  * page may be stored without its trailing zeros. The fragments are still numbered 0..count-1, so cleaning, eviction and
  * replication need not know about extents. A fragment that no extent lists is empty (splices.ts).
  *
- * From cluster version 10 on a string may be *long*: it continues beyond 64 MiB with larger pages, so that the list of
- * all its records still fits in the log entry that removes them.
+ * A string continues beyond 64 MiB with larger pages, so that the list of all its records still fits in the log entry
+ * that removes them. Patches can make it *long*: longer than a value that may be written or read whole.
  */
 import { assert } from '../../../base/assert.js';
 import { ByteReader } from '../../../base/byte-reader.js';
@@ -57,7 +57,7 @@ export function pageBytesOf(layout: Pick<SegmentLayout, 'fragmentAboveBytes'>): 
   return layout.fragmentAboveBytes / 4;
 }
 
-/** The offset at which the larger pages begin. No extent crosses it. It is part of the format. */
+/** An extent that begins at this offset or later has the larger pages. It is part of the format. */
 const WIDE_PAGES_FROM = 64 * 1024 * 1024;
 
 export function pageBytesAt(layout: SegmentLayout, offset: number): number {
@@ -160,14 +160,14 @@ export class Extents {
   }
 
   /** Divides a fragment that is longer than a page into pages. The first one keeps its number. */
-  split({ number, bytes }: Span): void {
-    const { list } = this;
-    const pageBytes = pageBytesOf(this.layout);
+  split({ number, offset, bytes }: Span): void {
+    const { list, layout } = this;
+    const pageBytes = pageBytesAt(layout, offset);
     const own = { first: number, bytes: pageBytes, isPaged: true };
     const rest = { first: this.count, bytes: bytes - pageBytes, isPaged: true };
     const index = list.findIndex(({ first }) => first === number);
     list.splice(index, 1, own, rest);
-    this.count += Math.ceil(rest.bytes / pageBytes);
+    this.count += Math.ceil(rest.bytes / pageBytesAt(layout, offset + pageBytes));
   }
 
   /** Divides a fragment into blocks of these lengths. The first one keeps its number. */
@@ -237,8 +237,9 @@ export class Extents {
     if (valueBytes <= this.valueBytes) return;
     if (valueBytes > WIDE_PAGES_FROM) this.growTo(WIDE_PAGES_FROM);
     const pageBytes = pageBytesAt(this.layout, this.valueBytes);
-    const last = this.valueBytes === WIDE_PAGES_FROM ? undefined : this.list.at(-1);
-    if (last?.isPaged === true && last.first + Math.ceil(last.bytes / pageBytes) === this.count) {
+    const last = this.list.at(-1);
+    const hasSamePages = last?.isPaged === true && pageBytesAt(this.layout, this.valueBytes - last.bytes) === pageBytes;
+    if (hasSamePages && last.first + Math.ceil(last.bytes / pageBytes) === this.count) {
       this.list.pop();
       this.count = last.first;
       this.valueBytes -= last.bytes;

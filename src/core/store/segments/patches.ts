@@ -74,7 +74,7 @@ function tailOffset(store: SegmentStore, key: Uint8Array, { length }: Uint8Array
   // Each tail may add extents, so a long head gets no more.
   const isWorthIt =
     found.kind === RECORD_HEAD
-      ? end <= LIMITS.maxValueBytes && found.valueBytes < pageBytesOf(layout) && mayHavePages(layout, found)
+      ? end <= LIMITS.maxAssembledBytes && found.valueBytes < pageBytesOf(layout) && mayHavePages(layout, found)
       : end <= layout.fragmentAboveBytes && valueBytes >= Math.max(minTailedBytes(layout, key.length), 2 * length);
   return isWorthIt ? valueBytes : undefined;
 }
@@ -129,7 +129,7 @@ interface PatchPlan extends FragmentChanges, PatchPrice {
  */
 export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
   const { key } = patch;
-  store.checkSizes(key, checkedBytesOf(store, patch));
+  store.checkSizes(key, checkedBytesOf(store, patch), maxGrowthOf(store));
   for (;;) {
     if (patch.removedBytes !== undefined && versionOf(store, key) === undefined) return 0;
     const plan = planPatch(store, patch, store.values.compression);
@@ -148,13 +148,19 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
  * and counts a tail as uncompressed. The fragments that the patch touches must be local.
  */
 export function priceOfPatch(store: SegmentStore, patch: Patch): PatchPrice | undefined {
-  return checkedBytesOf(store, patch) > store.maxValueBytes ? undefined : planPatch(store, patch, undefined);
+  return checkedBytesOf(store, patch) > maxGrowthOf(store) ? undefined : planPatch(store, patch, undefined);
 }
 
-/** Each new page is a record, so one patch extends a long string by no more than it may extend any other. */
+/** Each new page is a record, which limits how far one patch may extend a string. */
+function maxGrowthOf(store: SegmentStore): number {
+  return Math.min(store.maxValueBytes, LIMITS.maxAssembledBytes);
+}
+
 function checkedBytesOf(store: SegmentStore, patch: Patch): number {
   const end = patch.offset + insertedBytesOf(patch);
-  return end > LIMITS.maxValueBytes && versionOf(store, patch.key) !== undefined ? end - store.entry.valueBytes : end;
+  return end > LIMITS.maxAssembledBytes && versionOf(store, patch.key) !== undefined
+    ? end - store.entry.valueBytes
+    : end;
 }
 
 function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {

@@ -59,7 +59,7 @@ export class SegmentStore {
   readonly maintenance: Maintenance;
   readonly expiries: ExpiryChanges = new ExpiryChanges(this);
   private readonly maxKeyBytes: number;
-  readonly maxValueBytes: number;
+  private readonly ownMaxValueBytes: number | undefined;
   private readonly refs = new RecordRefs();
   private readonly view = new RecordView();
   private readonly makeSpaceFor = (sizeBytes: number): void => this.allocator.makeSpace(sizeBytes);
@@ -74,7 +74,7 @@ export class SegmentStore {
 
   constructor(options: SegmentStoreOptions) {
     this.maxKeyBytes = options.maxKeyBytes ?? LIMITS.maxKeyBytes;
-    this.maxValueBytes = options.maxValueBytes ?? LIMITS.maxValueBytes;
+    this.ownMaxValueBytes = options.maxValueBytes;
     this.partition =
       options.partition ??
       new PartitionStore(options.pool ?? new SlabPool(), options.layout ?? STANDARD_LAYOUT, options.hash, {
@@ -495,13 +495,17 @@ export class SegmentStore {
     return Values.largeBytes(key.length, valueBytes, Math.max(1, fragmentBytes));
   }
 
+  get maxValueBytes(): number {
+    return this.ownMaxValueBytes ?? this.limiter.maxValueBytes;
+  }
+
   /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-  checkSizes(key: Uint8Array, valueBytes: number): void {
+  checkSizes(key: Uint8Array, valueBytes: number, maxBytes = this.maxValueBytes): void {
     if (key.length === 0 || key.length > this.maxKeyBytes) {
       throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
     }
-    if (valueBytes > this.maxValueBytes) {
-      throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${this.maxValueBytes}`);
+    if (valueBytes > maxBytes) {
+      throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${maxBytes}`);
     }
   }
 

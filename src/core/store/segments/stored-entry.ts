@@ -3,7 +3,6 @@
  * allocates nothing until the caller asks for bytes.
  */
 import { type ByteSlab, setBytes } from '../../../base/bytes.js';
-import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionOf } from '../../../protocol/collection.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { type DocumentKind, documentOf } from '../../../protocol/data-types.js';
@@ -76,7 +75,7 @@ export class StoredEntry {
 
   /** Whether the value is a string that can only be read in ranges (extents.ts). */
   get isLongString(): boolean {
-    return hasExtents(this.record) && this.valueBytes > LIMITS.maxValueBytes;
+    return hasExtents(this.record) && this.valueBytes > this.values.limiter.maxValueBytes;
   }
 
   /** Whether the value is a string with pages, in a cluster that has dictionaries. */
@@ -113,7 +112,7 @@ export class StoredEntry {
   value(): Uint8Array {
     const { record } = this;
     if (!isHead(record.kind)) return this.store.contents.of(record);
-    if (this.isLongString) throw tooLongToRead(this.valueBytes);
+    if (this.isLongString) throw tooLongToRead(this.valueBytes, this.values.limiter.maxValueBytes);
     const joined = new Uint8Array(this.valueBytes);
     this.copyValue(joined, 0);
     return joined;

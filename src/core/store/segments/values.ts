@@ -80,7 +80,7 @@ export class Values {
   readonly lazyFree: LazyFree;
   readonly use: KeyUse;
   readonly databaseTags: DatabaseTags = new DatabaseTags(this);
-  private readonly limiter: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;

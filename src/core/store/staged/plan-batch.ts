@@ -17,6 +17,7 @@ import { STANDARD_LAYOUT } from '../segments/layout.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { CompressedSize } from './compressed-size.js';
 import { encodePiece, type ExpiringKey, type Piece, type PlannedPiece } from './pieces.js';
+import { checkValueBytes } from '../../../protocol/request-checks.js';
 import { renameSourceOf, restoreTtl, SuspendedTtls, suspendTtl } from './suspended-ttls.js';
 
 export interface StepSizes {
@@ -44,6 +45,8 @@ export interface BatchEffects extends Effects {
   readonly compressedSize?: CompressedSize | undefined;
   /** The store that tells what splices decompress, if memory is limited. */
   readonly store?: SegmentStore | undefined;
+  /** The limit of the stores, if that may be lower than the usual one. A committed step must not be refused. */
+  readonly maxValueBytes?: number;
   /** The databases to flush before the writes. */
   readonly cleared?: readonly number[];
   /** Keys to lock from the first piece to the last, so that the batch does not evict them. */
@@ -90,6 +93,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Batch
   let [totalBytes, items, largestBytes, splitBytes, expandedBytes] = [1, 0, 0, 0, 0];
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
+      if (write.type === 'set') checkValueBytes(write.value.length, effects.maxValueBytes);
       if (store !== undefined && isSplice(write)) {
         expandedBytes += expansionOf(store, write);
         items += SPLICE_ITEMS;

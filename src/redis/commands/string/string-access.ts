@@ -8,7 +8,7 @@ import type { CommandContext } from '../../spec/handler.js';
 
 /** Returns the length to which a command may extend a string. */
 export function maxStringBytes({ canBeStaged }: CommandContext): number {
-  return canBeStaged ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
+  return canBeStaged ? LIMITS.maxStringBytes : LIMITS.maxAssembledBytes;
 }
 
 /** Returns the length of a string, or undefined if the key does not exist. */

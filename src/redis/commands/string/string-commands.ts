@@ -486,7 +486,7 @@ const ROWS: readonly CommandRow[] = [
     ...SETRANGE_SPEC,
     variantFor: (words) => {
       const [offset = 0, length = 0] = [tryParseSmallInt(words[2] ?? EMPTY_BYTES), words[3]?.length];
-      return length > 0 && offset + length > LIMITS.maxValueBytes ? SETRANGE_LARGE : undefined;
+      return length > 0 && offset + length > LIMITS.maxAssembledBytes ? SETRANGE_LARGE : undefined;
     },
     isDirect: true,
     handler: setRange,

@@ -5,6 +5,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
 import { overwritten } from '../../../../src/core/store/operations/append.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
+import { LIMITS } from '../../../../src/base/limits.js';
 import { FORMAT_RULES } from '../../../../src/core/store/formats.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import type { GetRequest } from '../../../../src/protocol/requests.js';
@@ -98,7 +99,7 @@ test('a lone patch within a page is no growth, unlike one that lengthens the str
 
 test('a patch that is too long costs nothing, so that it is refused for its size and not for memory', () => {
   const [store, keys] = setUp();
-  const request = patch(store.maxValueBytes);
+  const request = patch(LIMITS.maxAssembledBytes);
   expect(costOfWrite(store, request, 0)).toEqual({ bytes: 0, grows: false });
   expect(keys.write(request)).toMatchObject({ code: 'VALUE_TOO_LARGE' });
 });

@@ -95,7 +95,7 @@ describe('keys and values at their limits', () => {
 
   it('a value of 64 MiB is read back intact, also in pinned parts', () => {
     const store = standardStore();
-    const value = patterned(LIMITS.maxValueBytes, 5);
+    const value = patterned(LIMITS.maxAssembledBytes, 5);
     store.set(bytes('large'), value, 1, 0);
     expect(store.lookUp(bytes('large'), 0)).toBe('hit');
     const pinned = store.entry.pin();

@@ -8,7 +8,8 @@ import { isTooLargeResult } from '../../../../src/redis/program/program.js';
 import type { Ask } from '../../../../src/service/ask.js';
 import { StagedCache } from '../../scripts/staged-cache.js';
 
-const BOUNDARY = LIMITS.maxValueBytes;
+/** The larger pages begin here. */
+const BOUNDARY = 64 * 1024 * 1024;
 const key = Buffer.from('k');
 const CALL = 'return redis.pcall(unpack(ARGV))';
 const inOneStep = (cache: StagedCache, line: string): string => cache.run(CALL, { keys: ['k'], args: line.split(' ') });
@@ -43,7 +44,7 @@ test.each([0, 100_001, BOUNDARY])('a write crosses into the larger pages of a st
 
 test('every full read is refused with a hint, and changes nothing', () => {
   const cache = new StagedCache();
-  staged(cache, `SETRANGE k ${BOUNDARY} x`);
+  staged(cache, `SETRANGE k ${LIMITS.maxValueBytes} x`);
   const requests: readonly KvRequest[] = [
     { type: 'get', key, pin: true },
     { type: 'get', key, hash: { type: 'any' } },
@@ -54,7 +55,7 @@ test('every full read is refused with a hint, and changes nothing', () => {
   for (const request of requests) expect(JSON.stringify(cache.answer(request))).toMatch(/VALUE_TOO_LARGE.*GETRANGE/);
   for (const line of ['GET k', 'GETSET k x', 'GETRANGE k 0 -1', 'RENAME k other'])
     expect(staged(cache, line)).toContain('GETRANGE');
-  expect(staged(cache, 'STRLEN k')).toBe(`:${BOUNDARY + 1}`);
+  expect(staged(cache, 'STRLEN k')).toBe(`:${LIMITS.maxValueBytes + 1}`);
 });
 
 test('a single patch does not create a long string', () => {
