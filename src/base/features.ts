@@ -34,6 +34,8 @@ export const FEATURE_VERSIONS = {
   lentSlack: 17,
   /** A string of more than 64 MiB may be written and read whole. */
   hugeValues: 17,
+  /** A Raft leader logs how long used keys are protected, and replicas protect large values in place (I100 d). */
+  adaptiveEviction: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

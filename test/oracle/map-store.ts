@@ -23,6 +23,7 @@ import { added, incremented } from '../../src/core/store/operations/increment.js
 import { isUnchanged, transactionRefusal } from '../../src/core/store/operations/transaction.js';
 import { conditionHolds, expiryOf, mayExpireAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
+import { MAX_LIFETIMES } from '../../src/core/store/reclaim/protection.js';
 import {
   type KeyReply,
   type KvReply,
@@ -97,6 +98,7 @@ export class MapStore implements KvStore {
   }
 
   readonly readMarkCount = 0;
+  wantedLifetimes = MAX_LIFETIMES;
 
   takeReadMarks(): readonly number[] {
     return [];

@@ -2,13 +2,18 @@
  * Logs what only the leader knows: its clock, which decides expiry (docs/internals/replication.md, I2), and its memory
  * rules. They go into the header of each batch, or into a maintenance entry if no client writes.
  */
+import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import { formatRulesFor } from '../../core/store/formats.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { limitWithSlack, type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
+import {
+  limitWithSlack,
+  type MemoryRules,
+  protectionRule,
+  sameRules,
+} from '../../core/store/reclaim/memory-limiter.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { RaftModeClock } from './raft-mode-clock.js';
 import type { ReservedKeys } from './reserved-keys.js';
@@ -88,8 +93,10 @@ export class LogMaintenance {
   batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
     const { store } = this.deps;
     const { memoryRules } = this;
-    const isInEffect =
-      sameRules(store.memoryRules, memoryRules) && sameRules(this.proposedRules ?? memoryRules, memoryRules);
+    // The protection matters only to writes, so its changes need no maintenance entry.
+    const isInEffect = [store.memoryRules, this.proposedRules ?? memoryRules].every(
+      (rules) => sameRules(rules, memoryRules) && rules.protectedLifetimes === memoryRules.protectedLifetimes,
+    );
     this.proposedRules = memoryRules;
     return {
       timeMs,
@@ -108,11 +115,13 @@ export class LogMaintenance {
     // The end of `use-memory-slack` lowers the logged limit too.
     if (loggedBytes > limitWithSlack(this.deps.memoryRules().maxBytes)) this.deps.beforeLowering?.(loggedBytes);
     const { maxBytes, policy, usesSlack, evictsCollections } = this.deps.memoryRules();
+    const formats = formatRulesFor(featuresOf(appliedVersion(this.deps.view())));
     return {
       maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
       policy,
       ...(policy === 'lru' && { keepsLarge: true }),
-      ...formatRulesFor(featuresOf(appliedVersion(this.deps.view()))),
+      ...formats,
+      ...(formats.adaptsProtection === true && protectionRule(this.deps.store.wantedLifetimes)),
       ...(policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

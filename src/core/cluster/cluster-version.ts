@@ -126,7 +126,7 @@ export const CLUSTER_VERSIONS = [
     version: 17,
     release: '0.12.0',
     enables:
-      'in ecc mode, journals by default, which survive any number of crashes, parity on disk, and the disk as a limit; WATCH of missing keys, tracking of computed keys, versions that differ between clusters, and atomic commands on all keys',
+      'in ecc mode, journals by default, which survive any number of crashes, parity on disk, and the disk as a limit; WATCH of missing keys, tracking of computed keys, versions that differ between clusters, atomic commands on all keys, and adaptive eviction in raft mode',
   },
 ] as const satisfies readonly ClusterVersion[];
 

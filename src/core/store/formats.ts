@@ -2,9 +2,9 @@
  * This module lists the formats that a store may write and the rules by which it decides, beyond those of the first
  * release.
  *
- * Raft replicas must decide alike, so they take the *rules* from the log. A leader logs all that its cluster knows, and the
- * entries of earlier releases are replayed by the rules of their time. In ecc mode only a primary decides, and it always
- * has the newest formats (`adoptPrimaryFormats`).
+ * Raft replicas must decide alike, so they take the *rules* from the log. A leader logs all that the cluster version
+ * allows, and the entries of earlier releases are replayed by the rules of their time. In ecc mode only a primary decides,
+ * and it always has the newest formats (`adoptPrimaryFormats`).
  */
 import type { Features } from '../../base/features.js';
 
@@ -37,6 +37,11 @@ export class Formats {
   summarizesHeads = false;
   /** Bytes at the end of a string go into its tail (segments/tails.ts). */
   appendsTails = false;
+  /**
+   * The memory rules state the protection of used keys (reclaim/protection.ts), and the fragments of large values get it
+   * in place, as they always do in ecc mode.
+   */
+  adaptsProtection = false;
   /** Strings have up to `LIMITS.maxValueBytes`. In ecc mode that depends on the cluster's version (`SharedMemory`). */
   hasHugeValues = false;
 
@@ -75,6 +80,7 @@ export const FORMAT_RULES = [
   'comparesStored',
   'summarizesHeads',
   'appendsTails',
+  'adaptsProtection',
   'hasHugeValues',
 ] as const satisfies readonly (keyof Formats)[];
 
@@ -93,8 +99,9 @@ export function formatRulesOf(level: number): FormatRules {
 }
 
 export const NEWEST_FORMATS = formatRulesOf(FORMAT_RULES.length);
+const FORMATS_OF_VERSION_16 = formatRulesOf(FORMAT_RULES.indexOf('adaptsProtection'));
 
-/** Returns the rules that a Raft leader logs, which are those that all nodes know. */
-export function formatRulesFor({ hugeValues }: Features): FormatRules {
-  return hugeValues ? NEWEST_FORMATS : formatRulesOf(FORMAT_RULES.indexOf('hasHugeValues'));
+/** Returns the rules that a Raft leader logs. */
+export function formatRulesFor({ adaptiveEviction }: Features): FormatRules {
+  return adaptiveEviction ? NEWEST_FORMATS : FORMATS_OF_VERSION_16;
 }

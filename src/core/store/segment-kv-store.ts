@@ -30,7 +30,8 @@ import { ReadMarks } from './log/read-marks.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
 import { FORMAT_RULES, formatLevelOf, formatRulesOf } from './formats.js';
-import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
+import { type MemoryRules, protectionRule, sameRules } from './reclaim/memory-limiter.js';
+import { MAX_LIFETIMES } from './reclaim/protection.js';
 import { resetAges } from '../old-formats/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { type RemovedKeys, removeKeys } from './remove-keys.js';
@@ -146,7 +147,7 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { limiter } = this.segments;
+    const { limiter, partition } = this.segments;
     const { maxBytes, policy, keepsLarge, evictsCollections } = limiter;
     return {
       maxBytes,
@@ -154,7 +155,12 @@ export class SegmentKvStore implements KvStore {
       ...(keepsLarge && { keepsLarge }),
       ...(evictsCollections && { evictsCollections }),
       ...formatRulesOf(formatLevelOf(limiter.formats)),
+      ...protectionRule(partition.table.protection.lifetimes),
     };
+  }
+
+  get wantedLifetimes(): number {
+    return this.segments.partition.table.protection.wantedLifetimes;
   }
 
   setMemoryRules(rules: MemoryRules): void {
@@ -163,6 +169,7 @@ export class SegmentKvStore implements KvStore {
     if (rules.followsUse === true && !limiter.formats.followsUse) resetAges(partition.table, placement.headOf('move'));
     for (const rule of FORMAT_RULES) limiter.formats[rule] ||= rules[rule] === true;
     limiter.evictsCollections = rules.evictsCollections === true;
+    if (rules.adaptsProtection === true) partition.table.protection.adopt(rules.protectedLifetimes ?? MAX_LIFETIMES);
     evictor.adoptRules();
   }
 

@@ -125,6 +125,8 @@ export interface KvStore {
   takeReadMarks(): readonly number[];
   /** The number of values that `takeReadMarks` would mark. */
   readonly readMarkCount: number;
+  /** The `protectedLifetimes` that the requests at this node call for. It is not part of the replicated state. */
+  readonly wantedLifetimes: number;
   stats(): StoreStats;
   /** Returns a hash that is equal on stores that received the same writes. A difference is a bug. */
   stateHash(): string;

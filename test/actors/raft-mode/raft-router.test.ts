@@ -14,6 +14,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import { formatRulesOf } from '../../../src/core/store/formats.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
@@ -72,6 +73,7 @@ interface Forwarded {
 }
 
 let scheduler: VirtualScheduler;
+let store: MapStore;
 let router: Router;
 let submitted: ControlRequests[];
 let forwarded: Forwarded[];
@@ -103,10 +105,11 @@ beforeEach(() => {
     newRecompression: () => recompressionFor(newCompressor()),
     store: () => new SegmentKvStore().segmentStore,
   });
+  store = Object.assign(new MapStore(), { memoryRules: NEWEST_RULES });
   router = new Router({
     containment: localContainment(),
     compression: { writes, recompression, onApplied: () => undefined },
-    stateMachine: new StateMachine(Object.assign(new MapStore(), { memoryRules: NEWEST_RULES })),
+    stateMachine: new StateMachine(store),
     forwarder: {
       forward: (address, request, timeoutMs, caller) =>
         forwarded.push({
@@ -339,6 +342,26 @@ describe('a leader', () => {
     expect(decodeWriteBatch(write?.data ?? new Uint8Array()).memoryRules).toBeUndefined();
     await scheduler.advance(200);
     expect((await iteration()).proposals).toEqual([]);
+  });
+
+  test('logs a new protection once, with the next write, and not before cluster version 17', async () => {
+    const rulesOfNextWrite = async (): Promise<MemoryRules | undefined> => {
+      execute(set('1'));
+      const { proposals } = await iteration();
+      for (const proposal of proposals) await commit(proposal);
+      return decodeWriteBatch(proposals[0]?.data ?? new Uint8Array()).memoryRules;
+    };
+    store.wantedLifetimes = 5;
+    store.memoryRules = { ...NO_LIMIT, ...formatRulesOf(11) };
+    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: 16 } });
+    expect(await rulesOfNextWrite()).toBeUndefined();
+    router.onEvent({ type: 'view', view: LEADING });
+    expect(await rulesOfNextWrite()).toEqual({ ...NEWEST_RULES, protectedLifetimes: 5 });
+    expect(await rulesOfNextWrite()).toBeUndefined();
+    store.wantedLifetimes = 4;
+    await scheduler.advance(200);
+    expect((await iteration()).proposals).toEqual([]);
+    expect(await rulesOfNextWrite()).toEqual({ ...NEWEST_RULES, protectedLifetimes: 4 });
   });
 
   test("never proposes a time behind the log's, however its clock jumps", async () => {

@@ -104,6 +104,27 @@ describe.each([
     expect(judged).toBeGreaterThan(0.7 * MATRIX.length);
   });
 
+  test.each([
+    ['GET K', true],
+    ['MGET K', true],
+    ['MGET K {other}key', true],
+    ['GETRANGE K 0 1', true],
+    ['HGET K f', true],
+    ['HGETALL K', true],
+    ['LRANGE K 0 -1', true],
+    ['EVAL return(redis.call("GET",KEYS[1])) 1 K', true],
+    ['EXISTS K', false],
+    ['TTL K', false],
+  ])('%s of an evicted key counts as a miss: %s', async (line, counts) => {
+    const key = `evicted ${line}`;
+    const stores = await target.stores();
+    const tagIn = ({ partition }: SegmentStore): number => partition.keyTag(Buffer.from(key));
+    for (const store of stores) store.values.use.remember(tagIn(store), 'unused', 1_000_000, 100);
+    await run([line.split(' ').map((word) => (word === 'K' ? key : word))]);
+    const kinds = stores.map((store) => store.partition.table.ghosts.take(tagIn(store)));
+    expect(kinds.includes('settled')).toBe(counts);
+  });
+
   test.each(['SET K v', 'HSET K f v', 'RPUSH K e', 'JSON.SET K $ 1'])(
     '%s creates an unused key, and RENAME a used one',
     async (line) => {

@@ -108,7 +108,10 @@ export class FastPath implements StampedReader {
     const { store } = this.primary;
     const string = trySnapshotOfString(store, key, maxBytes, 0);
     if (string !== undefined) return string;
-    if (store.peek(key) === 'miss') return null;
+    if (store.peek(key) === 'miss') {
+      store.onMiss(key);
+      return null;
+    }
     const inspect = { type: 'inspect', key } as const;
     const nowMs = (this.nowMs = clock.timeMs());
     return unlessUndecodable(() =>
@@ -133,7 +136,10 @@ export class FastPath implements StampedReader {
     const { store } = this.primary;
     const found = store.peek(key);
     if (found === 'unsure') return undefined;
-    if (found === 'miss') return { type: 'get', value: null, version: 0 };
+    if (found === 'miss') {
+      store.onMiss(key);
+      return { type: 'get', value: null, version: 0 };
+    }
     const { entry } = store;
     if (entry.document !== as) return undefined;
     const { expiresAtMs } = entry;

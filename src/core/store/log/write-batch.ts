@@ -6,7 +6,8 @@
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7 | (0(1 byte) | 1(1 byte) pausedSinceMs(varint)) in format 8
- *   rules   := 0(1 byte) | (1..8)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
+ *   rules   := 0(1 byte) | (1..13)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte) steps
+ *   steps   := protectedLifetimes / LIFETIME_STEP(1 byte) if the rules include `adaptsProtection`
  *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
@@ -22,7 +23,8 @@ import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
 import { decodeWrite, encodeWrite } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { formatLevelOf, formatRulesOf } from '../formats.js';
-import type { MemoryRules } from '../reclaim/memory-limiter.js';
+import { type MemoryRules, protectionRule } from '../reclaim/memory-limiter.js';
+import { LIFETIME_STEP, MAX_LIFETIMES } from '../reclaim/protection.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
@@ -259,6 +261,7 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
     .uint8(markerOf(rules))
     .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
     .uint8(policyNumberOf(rules));
+  if (rules.adaptsProtection === true) writer.uint8((rules.protectedLifetimes ?? MAX_LIFETIMES) / LIFETIME_STEP);
 }
 
 function policyNumberOf({ policy, keepsLarge, evictsCollections }: MemoryRules): number {
@@ -273,7 +276,12 @@ function markerOf(rules: MemoryRules): number {
 
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
   const marker = reader.uint8();
-  return marker === 0 ? undefined : { ...decodeMemoryLimit(reader), ...formatRulesOf(marker - 1) };
+  if (marker === 0) return undefined;
+  const rules = { ...decodeMemoryLimit(reader), ...formatRulesOf(marker - 1) };
+  if (rules.adaptsProtection !== true) return rules;
+  const lifetimes = reader.uint8() * LIFETIME_STEP;
+  if (lifetimes < 1) throw new MalformedBytes(`a protection of ${lifetimes} lifetimes`);
+  return { ...rules, ...protectionRule(lifetimes) };
 }
 
 function decodeMemoryLimit(reader: ByteReader): MemoryRules {

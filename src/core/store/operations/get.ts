@@ -44,7 +44,10 @@ export const get = {
   decide(keys, request, nowMs) {
     const { key, range, pin, hash, isNoTouch, ifLarge, as } = request;
     const present = keys.find(key);
-    if (present === undefined) return { type: 'get', value: null, version: 0 };
+    if (present === undefined) {
+      if (isNoTouch !== true) keys.segments.onMiss(key);
+      return { type: 'get', value: null, version: 0 };
+    }
     if (isNoTouch !== true) keys.onHit();
     const { entry } = keys.segments;
     const { collection, version } = entry;
@@ -112,11 +115,13 @@ export const inspect = {
   replyBytes: () => 0,
   decide(keys, { key, opens, isUse, isNoTouch }, nowMs) {
     const present = keys.find(key);
+    const countsAsUse = (opens ?? isUse) === true && isNoTouch !== true;
     if (present === undefined) {
+      if (countsAsUse) keys.segments.onMiss(key);
       const absence = opens === true ? keys.segments.values.keyEvents?.watch.misses.absenceOf(key) : undefined;
       return absence === undefined ? NOT_FOUND : { absence, ...NOT_FOUND };
     }
-    if ((opens ?? isUse) === true && isNoTouch !== true) keys.onHit();
+    if (countsAsUse) keys.onHit();
     const { version } = present;
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
     const { valueBytes, collection, document: as } = keys.segments.entry;

@@ -1,10 +1,10 @@
 /**
  * This module remembers recently evicted keys, about two thirds as many as the store holds: the ghost queue of S3-FIFO
- * (orders/s3-fifo.ts). It is a hint, which may forget a key early, and mistakes about four keys in a million.
+ * (orders/s3-fifo.ts). It is a hint, which may forget a key early, and mistakes about 15 keys in a million.
  *
- * An entry has 24 bits: 20 of the key's tag, and the generation in which it was added. The tag's high bits choose a
- * bucket, which is a small FIFO queue. The table has about 2 bytes per key, and at most 3 plus 3 KiB. Its pages are allocated only as
- * removals free memory, because it first fills when the cache is full.
+ * An entry has 24 bits: 18 of the key's tag, its kind, and the generation in which it was added. The tag's high bits
+ * choose a bucket, which is a small FIFO queue. The table has about 2 bytes per key, and at most 3 plus 3 KiB. Its pages
+ * are allocated only as removals free memory, because it first fills when the cache is full.
  */
 
 /** The length of the queue, as a share of the store's keys. */
@@ -14,8 +14,10 @@ const BUCKET_ENTRIES = 4;
 const PAGE_BUCKETS = 1024;
 /** The estimated size of a page's objects. */
 const PAGE_OBJECT_BYTES = 200;
-const FINGERPRINT_BITS = 20;
+const FINGERPRINT_BITS = 18;
 const FINGERPRINT_MASK = (1 << FINGERPRINT_BITS) - 1;
+const KIND_MASK = 3 << FINGERPRINT_BITS;
+const GENERATION_SHIFT = FINGERPRINT_BITS + 2;
 const GENERATION_MASK = 15;
 /** The number of generations that make up the length. Older entries are ignored. */
 const GENERATIONS = 6;
@@ -25,6 +27,13 @@ const EXTRA_ENTRIES = 512;
 const MAX_SIZE_ERROR = 1.4;
 /** The share of the freed bytes that new pages may take. */
 const GROWTH_SHARE = 1 / 2;
+
+/**
+ * Whether an evicted key had been used. A key is `settled` if a request for it says nothing about eviction, because it
+ * was deleted or has been requested before.
+ */
+const KINDS = ['settled', 'unused', 'used'] as const;
+export type GhostKind = (typeof KINDS)[number];
 
 export class GhostQueue {
   /** Read-only for other classes. */
@@ -54,14 +63,15 @@ export class GhostQueue {
   }
 
   /** Adds a key whose removal has freed this many bytes. Call `fit` first. */
-  add(tag: number, freedBytes: number): void {
+  add(tag: number, kind: GhostKind, freedBytes: number): void {
     this.generation += GENERATIONS / Math.max(GENERATIONS, this.length);
     const bucket = this.bucketOf(tag);
     const number = Math.floor(bucket / PAGE_BUCKETS);
     const page = this.pages[number] ?? this.tryAllocate(number, freedBytes);
     if (page === undefined) return;
     const start = (bucket % PAGE_BUCKETS) * BUCKET_ENTRIES;
-    let entry = ((this.generation & GENERATION_MASK) << FINGERPRINT_BITS) | fingerprintOf(tag);
+    let entry = (this.generation & GENERATION_MASK) << GENERATION_SHIFT;
+    entry |= (KINDS.indexOf(kind) << FINGERPRINT_BITS) | fingerprintOf(tag);
     for (let at = start; at < start + BUCKET_ENTRIES && entry !== 0; at++) {
       const older = entryAt(page, at);
       setEntry(page, at, entry);
@@ -69,20 +79,31 @@ export class GhostQueue {
     }
   }
 
-  /** Returns whether the key was added recently, and forgets it. */
-  take(tag: number): boolean {
+  /** Returns the kind of a key that was added recently, and forgets the key. */
+  take(tag: number): GhostKind | undefined {
+    return this.find(tag, 0);
+  }
+
+  /** Like `take`, but the key stays as a settled one. */
+  settle(tag: number): GhostKind | undefined {
+    return this.find(tag, ~KIND_MASK);
+  }
+
+  /** @param keptBits The bits of the key's entry that are not cleared. */
+  private find(tag: number, keptBits: number): GhostKind | undefined {
     const bucket = this.bucketOf(tag);
     const page = this.pages[Math.floor(bucket / PAGE_BUCKETS)];
-    if (page === undefined) return false;
+    if (page === undefined) return undefined;
     const start = (bucket % PAGE_BUCKETS) * BUCKET_ENTRIES;
     const fingerprint = fingerprintOf(tag);
     for (let at = start; at < start + BUCKET_ENTRIES; at++) {
       const entry = entryAt(page, at);
       if ((entry & FINGERPRINT_MASK) !== fingerprint) continue;
-      setEntry(page, at, 0);
-      return ((Math.floor(this.generation) - (entry >>> FINGERPRINT_BITS)) & GENERATION_MASK) <= GENERATIONS;
+      setEntry(page, at, entry & keptBits);
+      const age = (Math.floor(this.generation) - (entry >>> GENERATION_SHIFT)) & GENERATION_MASK;
+      return age <= GENERATIONS ? KINDS[(entry & KIND_MASK) >>> FINGERPRINT_BITS] : undefined;
     }
-    return false;
+    return undefined;
   }
 
   private bucketOf(tag: number): number {

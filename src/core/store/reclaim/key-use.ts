@@ -8,6 +8,7 @@
 import { type Location, offsetOf, segmentOf } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { tracksReads } from './eviction-policy.js';
+import type { GhostKind } from './ghost-queue.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 
 /** The uses that a protected record counts. With more, an abandoned working set would stay too long. */
@@ -83,21 +84,52 @@ export class KeyUse {
       this.setCredit(location, READMISSION_CREDIT);
   }
 
-  onCreated(tag: number): void {
-    if (this.store.table.ghosts.take(tag) && this.isTracked) this.onReturned(tag);
+  /** @param keys The number of keys in the store, here and below. */
+  onCreated(tag: number, keys: number): void {
+    const kind = this.store.table.ghosts.take(tag);
+    if (kind === undefined || !this.isTracked) return;
+    this.onGhostRequested(kind, keys);
+    this.onReturned(tag);
   }
 
-  /**
-   * Adds a key that is about to be removed to the ghost queue.
-   * @param keys The number of keys in the store.
-   */
-  remember(tag: number, freedBytes: number, keys: number): void {
+  /** Notes that a read has not found the key. It changes no replicated state. */
+  onMiss(key: Uint8Array, keys: number): void {
+    const { ghosts, protection } = this.store.table;
+    if (ghosts.heldBytes === 0 || !this.isTracked) return;
+    const tag = this.store.keyTag(key);
+    const kind = ghosts.settle(tag);
+    this.onGhostRequested(kind, keys);
+    if (kind === 'unused' && protection.tryDenyReadmission(keys)) ghosts.take(tag);
+  }
+
+  /** Call it before the key's first record, at `location`, is removed. */
+  onEvicted(tag: number, location: Location, freedBytes: number, keys: number): void {
     if (!this.isTracked) return;
+    const wasUsed = this.creditOf(location) > 0;
+    this.remember(tag, wasUsed ? 'used' : 'unused', freedBytes, keys);
+    this.store.table.protection.onEvicted(wasUsed, keys);
+    this.maybeAdoptProtection();
+  }
+
+  /** Adds a key that is about to be removed to the ghost queue. */
+  remember(tag: number, kind: GhostKind, freedBytes: number, keys: number): void {
     this.fitGhosts(keys);
-    this.store.table.ghosts.add(tag, freedBytes);
+    this.store.table.ghosts.add(tag, kind, freedBytes);
   }
 
   fitGhosts(keys: number): void {
     this.store.table.ghosts.fit(keys, this.isTracked ? this.limiter.maxGhostBytes : 0);
+  }
+
+  private onGhostRequested(kind: GhostKind | undefined, keys: number): void {
+    if (kind === undefined || kind === 'settled') return;
+    this.store.table.protection.onMissed(kind === 'used', keys);
+    this.maybeAdoptProtection();
+  }
+
+  /** A primary in ecc mode decides alone. Raft replicas take the protection from the log. */
+  private maybeAdoptProtection(): void {
+    const { protection } = this.store.table;
+    if (this.limiter.usesNodeLimit) protection.adopt(protection.wantedLifetimes);
   }
 }

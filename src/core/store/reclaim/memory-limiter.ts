@@ -13,6 +13,7 @@ import { MAX_STORE_BYTES, type SegmentLayout } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
 import type { EvictionPolicy } from './eviction-policy.js';
+import { MAX_LIFETIMES } from './protection.js';
 
 /**
  * The maximum share of the segment budget that live records may fill, excluding the two open segments and the one
@@ -62,6 +63,8 @@ export interface MemoryRules extends FormatRules {
   readonly keepsLarge?: true;
   /** With `lru`, collections without a TTL are evicted like other keys, instead of last. It requires `followsUse`. */
   readonly evictsCollections?: boolean;
+  /** See `Protection.lifetimes`. It is left out at its maximum, and requires `adaptsProtection`. */
+  readonly protectedLifetimes?: number;
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
@@ -69,6 +72,11 @@ export const HEADROOM_SHARE = 0.8;
 
 export const NO_LIMIT: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
 
+export function protectionRule(protectedLifetimes: number): Pick<MemoryRules, 'protectedLifetimes'> {
+  return protectedLifetimes === MAX_LIFETIMES ? {} : { protectedLifetimes };
+}
+
+/** It ignores `protectedLifetimes`, which is not a setting and changes all the time. */
 export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
   return (
     a.maxBytes === b.maxBytes &&
@@ -229,7 +237,7 @@ export class MemoryLimiter {
   /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
-    this.usesNodeLimit = this.formats.followsUse = this.formats.samplesKeys = true;
+    this.usesNodeLimit = this.formats.followsUse = this.formats.samplesKeys = this.formats.adaptsProtection = true;
   }
 
   /** Whether cleaning may continue now. */

@@ -1,5 +1,6 @@
 /** Captures segments for another replica and recreates them there, in snapshots of raft mode and transfers of ecc mode. */
 import { assert } from '../../../base/assert.js';
+import type { Protection } from '../reclaim/protection.js';
 import { ExpiryOverrides } from './expiry-overrides.js';
 import { PAGE_BYTES, type SegmentLayout, SPAN_BYTES } from './layout.js';
 import { Segment, type SegmentClock } from './segment.js';
@@ -67,6 +68,7 @@ interface SegmentSpace {
   readonly layout: SegmentLayout;
   readonly clock: SegmentClock;
   readonly clears: { readonly count: number };
+  readonly protection: Protection;
 }
 
 /**
@@ -87,6 +89,7 @@ export function segmentFrom(
     PAGE_BYTES,
     table.clock,
     table.clears,
+    table.protection,
   );
   reserve(segment);
   segment.restoreBits(metadata.live, metadata.touched);

@@ -426,6 +426,11 @@ export class SegmentStore {
     this.values.use.touch(tag);
   }
 
+  /** Notes that a read has not found the key, which may have been evicted too early. Replicas need not receive that. */
+  onMiss(key: Uint8Array): void {
+    this.values.use.onMiss(key, this.values.keyCount);
+  }
+
   /** Whether values must and can be evicted to bring the store below a lowered memory limit. */
   get mustEvict(): boolean {
     const { limiter, values } = this;

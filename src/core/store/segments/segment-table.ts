@@ -5,6 +5,7 @@
 import { assert } from '../../../base/assert.js';
 import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
+import { Protection } from '../reclaim/protection.js';
 import { digestTerm, hashBytes } from './byte-hash.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
@@ -30,6 +31,8 @@ export class SegmentTable {
   readonly clock: SegmentClock;
   /** It is empty unless this node has evicted from the table, and is not part of the state. */
   readonly ghosts = new GhostQueue();
+  /** The ranks of its segments depend on it. */
+  readonly protection = new Protection();
   /** Read-only for other classes. */
   sealed = new SealedQueues();
   /** Its parts are segment numbers. It learns of seals, and of changes to sealed segments other than their use. */
@@ -184,7 +187,16 @@ export class SegmentTable {
     let firstBytes = PAGE_BYTES;
     while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
     this.clock.openings++;
-    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock, this.clears);
+    const segment = new Segment(
+      this.pool,
+      number,
+      ++this.openCount,
+      sizeBytes,
+      firstBytes,
+      this.clock,
+      this.clears,
+      this.protection,
+    );
     segment.head = head;
     segment.latestExpiryMs = 0;
     this.put(segment);

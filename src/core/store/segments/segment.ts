@@ -6,6 +6,7 @@
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { markProgress } from '../../../base/progress.js';
+import type { Protection } from '../reclaim/protection.js';
 import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
 import { ExpiryOverrides } from './expiry-overrides.js';
 import type { ExpiryTally } from './expiry-tally.js';
@@ -28,8 +29,6 @@ export type Head = (typeof HEADS)[number];
 const SPAN_SHIFT = 4;
 /** Uses are counted up to this number. */
 const MAX_USES = 3;
-/** A protected segment is evicted at this many times the age of one on probation (reclaim/orders/s3-fifo.ts). */
-const PROTECTED_LIFETIMES = 6;
 const EMPTY_WORDS = new Int32Array(0);
 const BIT_BYTES_PER_PAGE = PAGE_BYTES / SPAN_BYTES / 8;
 
@@ -52,6 +51,7 @@ export interface Clears {
 }
 
 const NEVER_CLEARED: Clears = { count: 0 };
+const NO_PROTECTION: Pick<Protection, 'lifetimes'> = { lifetimes: 1 };
 /** The bitmaps that cleared segments share, by length. */
 const EMPTY_BITMAPS = new Map<number, Uint8Array>();
 
@@ -97,6 +97,7 @@ export class Segment {
   /** Undefined unless the TTL of a record has changed. They outlast the bytes. Only the table sets them. */
   overrides: ExpiryOverrides | undefined = undefined;
   private readonly clears: Clears;
+  private readonly protection: Pick<Protection, 'lifetimes'>;
   /** The fields on live records hold for this count of clears. A later clear leaves them for its rollback. */
   private seenClears: number;
   private liveSize = 0;
@@ -123,7 +124,9 @@ export class Segment {
     firstBytes: number,
     clock: SegmentClock = pool,
     clears = NEVER_CLEARED,
+    protection = NO_PROTECTION,
   ) {
+    this.protection = protection;
     this.clears = clears;
     this.seenClears = clears.count;
     this.pool = pool;
@@ -190,7 +193,7 @@ export class Segment {
   get rank(): number {
     if (!this.isProtected) return this.usedAt;
     const now = this.clock.openings;
-    return now - (now - this.usedAt) / PROTECTED_LIFETIMES;
+    return now - (now - this.usedAt) / this.protection.lifetimes;
   }
 
   /** The share of the live records that are touched, which eviction would have to move. */

@@ -227,7 +227,7 @@ export class Values {
     // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
-      if (this.store.table.ghosts.heldBytes > 0) this.use.onCreated(tag);
+      if (this.store.table.ghosts.heldBytes > 0) this.use.onCreated(tag, this.keyTotal);
       this.countObserver?.onKeyCounted(tag, key, 1);
       if (key[0] === MARK_BYTE) this.otherDbCounts = adjustCounts(this.otherDbCounts, key, 1);
       if (this.otherDbCounts.length > 0) this.databaseTags.add(key, tag);
@@ -339,9 +339,10 @@ export class Values {
    */
   private removeKey(view: RecordView, bytes: number, reason: RemoveReason): void {
     this.emitRemoval(view, reason);
+    if (reason === 'evict') this.use.onEvicted(this.refs.tag(0), this.refs.location(0), bytes, this.keyTotal);
     // Applications invalidate keys that are in use, and commands such as SUNIONSTORE replace a key by deleting it.
-    if (reason === 'evict' || (reason === 'delete' && this.use.creditOf(this.refs.location(0)) > 0))
-      this.use.remember(this.refs.tag(0), bytes, this.keyTotal);
+    else if (reason === 'delete' && this.use.creditOf(this.refs.location(0)) > 0)
+      this.use.remember(this.refs.tag(0), 'settled', bytes, this.keyTotal);
     else if (this.store.table.ghosts.heldBytes > 0) this.use.fitGhosts(this.keyTotal);
     this.commands.remove(this.refs, reason);
     // Flushed records are no longer counted.

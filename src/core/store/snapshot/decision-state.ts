@@ -3,6 +3,7 @@
  * Snapshots and the state hash use it.
  */
 import { FORMAT_RULES, formatLevelOf } from '../formats.js';
+import { MAX_LIFETIMES } from '../reclaim/protection.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
 /** The policies by their number in a snapshot. */
@@ -74,6 +75,7 @@ function useStateOf({ limiter, values, evictor, partition: { table } }: SegmentS
     table.clock.openings,
     evictor.s3Fifo.debtBytes,
     evictor.exempt.movableBytes,
+    ...(limiter.formats.adaptsProtection ? [table.protection.lifetimes] : []),
     ...[...table.all()].map(({ isProtected, usedAt }) => (isProtected ? -usedAt : usedAt)),
   ];
 }
@@ -82,7 +84,9 @@ function restoreUseState(
   { limiter, values, evictor, partition: { table } }: SegmentStore,
   state: readonly number[],
 ): void {
-  const [evictsCollections, lastTag = 0, openings = 0, debtBytes = 0, movableBytes = 0, ...times] = state;
+  const [evictsCollections, lastTag = 0, openings = 0, debtBytes = 0, movableBytes = 0, ...rest] = state;
+  const [lifetimes = MAX_LIFETIMES, ...times] = limiter.formats.adaptsProtection ? rest : [MAX_LIFETIMES, ...rest];
+  table.protection.adopt(lifetimes);
   limiter.evictsCollections = evictsCollections === 1;
   values.use.lastTag = lastTag;
   table.clock.openings = openings;

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
+import { NEWEST_FORMATS } from '../../../../src/core/store/formats.js';
 import {
   decodeWriteBatch,
   encodeWriteBatch,
@@ -58,6 +59,23 @@ test('a pause of maintenance is decoded, with or without one of expiry', () => {
   const plain = { timeMs: 1, memoryRules: undefined, readMarks: [], writes: [], awaitedKeys: [] };
   for (const paused of [{ pausesMaintenance: true }, { pausesMaintenance: true, pausedSinceMs: 5 }])
     expect(decodeWriteBatch(encodeWriteBatch({ ...plain, ...paused }))).toEqual({ ...plain, ...paused });
+});
+
+test('rules end with the protection in eighths, from format level 12 on', () => {
+  const rules = { maxBytes: 100, policy: 'lru', ...NEWEST_FORMATS } as const;
+  const batches = [rules, { ...rules, protectedLifetimes: 1.75 }].map((memoryRules) => ({
+    ...headerAt(1),
+    memoryRules,
+    writes: [],
+  }));
+  const encoded = batches.map(encodeWriteBatch);
+  expect(encoded.map((each) => [...each.subarray(3, -2)])).toEqual([
+    [13, 100, 1, 48],
+    [13, 100, 1, 14],
+  ]);
+  expect(encoded.map(decodeWriteBatch)).toEqual(batches);
+  const zero = Uint8Array.of(ENTRY_KIND.writes, 4, 1, 13, 100, 1, 0, 0, 0);
+  expect(() => decodeWriteBatch(zero)).toThrow('a protection of 0 lifetimes');
 });
 
 test('a batch round-trips', () => {

@@ -7,7 +7,7 @@ const KEYS = 50_000;
 function afterEvictions(count: number, maxBytes = Infinity): GhostQueue {
   const ghosts = new GhostQueue();
   ghosts.fit(KEYS, maxBytes);
-  for (let i = 0; i < count; i++) ghosts.add(avalanche(i), 16);
+  for (let i = 0; i < count; i++) ghosts.add(avalanche(i), 'unused', 16);
   return ghosts;
 }
 
@@ -17,6 +17,16 @@ test('the queue knows recent keys once, and hardly any that are old or were neve
     Array.from({ length: 5_000 }, (_, i) => ghosts.take(avalanche(first + i))).filter(Boolean).length / 5_000;
   expect(known(2.85 * KEYS)).toBeGreaterThan(0.97);
   for (const first of [2.85 * KEYS, 1.5 * KEYS, 0, 10 * KEYS]) expect(known(first)).toBeLessThan(0.001);
+});
+
+test('a key tells its kind once, and is still known afterwards', () => {
+  const ghosts = afterEvictions(KEYS);
+  for (const kind of ['used', 'unused', 'settled'] as const) {
+    const tag = avalanche(-1);
+    ghosts.add(tag, kind, 16);
+    const found = [ghosts.settle(tag), ghosts.settle(tag), ghosts.take(tag), ghosts.settle(tag)];
+    expect(found).toEqual([kind, 'settled', 'settled', undefined]);
+  }
 });
 
 test('its memory is bounded by what evictions have freed, by the keys and by its allowance', () => {

@@ -1,79 +1,14 @@
 /** Tests that a full cache keeps the keys that are in use (I100), on the store of each mode. */
 import { describe, expect, test } from 'vitest';
-import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/protocol/requests.js';
-import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
-import { bytes, SMALL_LAYOUT } from '../store-fixture.js';
-import { newReplica } from './mixed-history.js';
+import { type KeyWrite, NO_EXPIRY } from '../../../../src/protocol/requests.js';
+import { bytes } from '../store-fixture.js';
+import { Cache, set, TTL, VALUE } from './evicting-cache.js';
 
-const VALUE = new Uint8Array(200);
-/** About this many values fit. */
-const CAPACITY = 1_500;
-const LIVE_BYTES = CAPACITY * 228;
-const TTL: Lifetime = { type: 'ttl', ttlMs: 1e9 };
-
-const set = (key: Uint8Array, lifetime: Lifetime = TTL, value = VALUE): Extract<KeyWrite, { type: 'set' }> => ({
-  type: 'set',
-  key,
-  value,
-  lifetime,
-  condition: ALWAYS,
-  returnOld: false,
-});
 const setField = (key: Uint8Array): KeyWrite => ({
   type: 'change-hash',
   key,
   change: { type: 'set', fields: [{ name: bytes('f'), value: VALUE }] },
 });
-
-class Cache {
-  readonly store = newReplica();
-  private keys = 0;
-
-  constructor(mode: 'ecc' | 'raft', policy: EvictionPolicy, evictsCollections = true) {
-    const maxBytes = mode === 'raft' ? 1.3 * LIVE_BYTES : Infinity;
-    this.store.setMemoryRules({ maxBytes, policy, evictsCollections, ...NEWEST_FORMATS });
-    if (mode === 'raft') return;
-    const state = { policy, isTight: false, isAmple: false, mayClean: true, isReleasing: false };
-    this.store.segmentStore.limiter.share({
-      ...state,
-      mayOpenForMoves: () => true,
-      frees: () => true,
-      isShared: () => false,
-    });
-  }
-
-  write(request: KeyWrite): void {
-    const { store } = this;
-    const { segmentStore } = store;
-    store.applyReadMarks(store.takeReadMarks());
-    if (store.apply(request).type === 'rejected') expect.fail('a write was refused');
-    while (segmentStore.limiter.usesNodeLimit && segmentStore.partition.table.liveBytes > LIVE_BYTES)
-      expect(segmentStore.reclaimStep(0, SMALL_LAYOUT.largestBytes / 2)).toBe(true);
-  }
-
-  /** Writes new keys for this share of the capacity, and returns them. */
-  fill(share: number, writeOf: (key: Uint8Array) => KeyWrite = set): readonly Uint8Array[] {
-    const keys = Array.from({ length: share * CAPACITY }, () => bytes(`key ${this.keys++}`));
-    for (const key of keys) this.write(writeOf(key));
-    return keys;
-  }
-
-  /** Reads the keys, writes those that are missing, and returns their number. */
-  lookAside(keys: readonly Uint8Array[]): number {
-    const missing = keys.filter((key) => {
-      const reply = this.store.read({ type: 'get', key }, 0);
-      const isMiss = reply.type === 'get' && reply.value === null;
-      if (isMiss) this.write(set(key));
-      return isMiss;
-    });
-    return missing.length;
-  }
-
-  countMissing(keys: readonly Uint8Array[]): number {
-    return keys.filter((key) => this.store.segmentStore.lookUp(key, 0) !== 'hit').length;
-  }
-}
 
 describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
   test('strings displace hashes that nobody reads, unless collections are protected', () => {

@@ -4,7 +4,8 @@
  * should leave early.
  *
  * The two heads of the log make two queues. Segments of the write head are on probation; segments of the move head are
- * protected, and age more slowly (`Segment.rank`). The segment with the lowest rank is emptied:
+ * protected, and age more slowly (`Segment.rank`), by a factor that adapts to the workload (protection.ts). The segment
+ * with the lowest rank is emptied:
  *
  *   segment        record without uses   record with uses
  *   on probation   evicted               moves to a protected segment, keeps its age, and pays one use
@@ -34,6 +35,11 @@ const MAX_USED_SHARE = 2 / 3;
 const MIN_AGE_SHARE = 1 / 4;
 /** Probation keeps at least this share of the evictable data, so that new keys have time to be used. */
 const MIN_PROBATION_SHARE = 1 / 4;
+/**
+ * A protected segment stays until the store has opened this share of its segments anew. Its age is an average, so under
+ * a short protection it could be due at once, and its renewed records would pay all their uses in a row.
+ */
+const MIN_STAY_SHARE = 1 / 2;
 
 /** What the policy may evict. */
 export interface EvictionScope {
@@ -58,10 +64,12 @@ export class S3FifoOrder implements SegmentOrder {
 
   next(isCandidate: SegmentFilter): Segment | undefined {
     const { scope } = this;
-    const { sealed, clock, nextSegmentBytes } = this.store.table;
+    const { sealed, clock, nextSegmentBytes, opened, count } = this.store.table;
+    const lastDueSerial = this.store.formats.adaptsProtection ? opened - MIN_STAY_SHARE * count : Infinity;
     const minSegments = Math.floor((MIN_PROBATION_SHARE * scope.bytes()) / nextSegmentBytes);
     const isDue: SegmentFilter = (segment) =>
-      isCandidate(segment) && (segment.isProtected || sealed.countFrom(segment) >= minSegments);
+      isCandidate(segment) &&
+      (segment.isProtected ? segment.serial <= lastDueSerial : sealed.countFrom(segment) >= minSegments);
     const coldest = scope.coldest(isDue) ?? scope.coldest(isCandidate);
     if (coldest === undefined || this.debtSegments < REPAID_DEBT_SEGMENTS) return coldest;
     const cheap = scope.coldest((segment) => segment.touchedShare <= MAX_USED_SHARE && isDue(segment));
