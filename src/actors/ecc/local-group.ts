@@ -127,16 +127,18 @@ export class LocalGroup implements GroupPort {
 
   /** Reports on each partition to those of the members that hold it. */
   private reportUse(members: readonly GroupMember[], withCounts: boolean): void {
+    for (let position = 0; position < this.deps.spec.k; position++)
+      this.useReports.begin(position, this.otherHoldersOf(position, members), withCounts);
+  }
+
+  private readonly otherHoldersOf = (position: number, members = this.group.inSync): readonly NodeId[] => {
     const { k, self } = this.deps.spec;
     const others = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== self.nodeId);
-    for (let position = 0; position < k; position++) {
-      const recipients = others.filter((nodeId) => {
-        const held = shardPositionOf(this.group, nodeId);
-        return held === position || held >= k;
-      });
-      this.useReports.begin(position, recipients, withCounts);
-    }
-  }
+    return others.filter((nodeId) => {
+      const held = shardPositionOf(this.group, nodeId);
+      return held === position || held >= k;
+    });
+  };
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
     const { steps } = this.deps;
@@ -189,6 +191,8 @@ export class LocalGroup implements GroupPort {
     }
     if (!this.replica.passes.isEmpty) this.passesJob.wake();
     if (this.useReports.isSending) this.useReports.step(nowMs);
+    for (let position = 0; position < this.deps.spec.k; position++)
+      this.useReports.sendChangedAges(position, this.otherHoldersOf);
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
     this.committed = NO_ITEMS;

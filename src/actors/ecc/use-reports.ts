@@ -47,6 +47,23 @@ export class UseReports {
       this.passes.set(position, { recipients, withCounts, nextNumber: 1 });
   }
 
+  /**
+   * Reports the segments that eviction has kept in place. A member would otherwise take them for the coldest of all, and
+   * ask the primary to evict whenever its own memory is short.
+   */
+  sendChangedAges(position: number, recipientsOf: (position: number) => readonly NodeId[]): void {
+    const table = this.deps.tableOf(position);
+    if (table === undefined || table.unreportedAges.size === 0) return;
+    const segments: SegmentUse[] = [];
+    for (const number of table.unreportedAges) {
+      if (segments.length * MIN_SEGMENT_BYTES >= REPORT_BYTES) break;
+      table.unreportedAges.delete(number);
+      const segment = table.maybe(number);
+      if (segment !== undefined) segments.push(useOf(table, segment, false));
+    }
+    this.send(position, recipientsOf(position), segments);
+  }
+
   /** Call it every few milliseconds while `isSending`. */
   step(nowMs: number): void {
     if (nowMs < this.nextStepMs) return;
@@ -62,10 +79,14 @@ export class UseReports {
         segments.push({ ...use, touched: use.touched.slice() });
         bytes += Math.max(MIN_SEGMENT_BYTES, useBytes([use]));
       }
-      const report: UseReport = { type: 'use-report', group: this.deps.group, position, segments };
-      if (segments.length > 0) for (const recipient of pass.recipients) this.deps.send(recipient, report);
+      this.send(position, pass.recipients, segments);
       if (pass.nextNumber >= (table?.limit ?? 0)) this.passes.delete(position);
     }
     this.nextStepMs = nowMs + bytes / BYTES_PER_MS;
+  }
+
+  private send(position: number, recipients: readonly NodeId[], segments: readonly SegmentUse[]): void {
+    const report: UseReport = { type: 'use-report', group: this.deps.group, position, segments };
+    if (segments.length > 0) for (const recipient of recipients) this.deps.send(recipient, report);
   }
 }

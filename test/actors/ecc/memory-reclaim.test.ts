@@ -6,6 +6,7 @@ import { afterEach, expect, test } from 'vitest';
 import { MemoryReclaim } from '../../../src/actors/ecc/memory-reclaim.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
 import { PartitionHistory } from '../../../src/core/replication/memory/reclaim-planner.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
@@ -120,6 +121,25 @@ test('with lru, large values evict about their size of small ones, and no key th
   // The data holder and the parity holder of the value.
   expect(sum(primaryBytes())).toBeGreaterThan(before - 32 * MIB);
   expect((await all(read.map(get))).filter(isHit)).toHaveLength(read.length);
+});
+
+test('with lru, large values that are read are protected in place, and the other members learn that', async () => {
+  await start(32);
+  const hot = ['hot 0', 'hot 1'];
+  await all(hot.map((key) => set(key, 2 * MIB)));
+  for (let round = 0; round < 40; round++) {
+    expect((await all(hot.map(get))).filter(isHit)).toHaveLength(hot.length);
+    await all(Array.from({ length: 100 }, (_, i) => set(`${round} ${i}`, 15_000)));
+  }
+  await cluster.scheduler.advance(100);
+  const replicas = cluster.nodes.flatMap((node) => node.replicas).filter((each) => each instanceof GroupReplica);
+  const tables = replicas.flatMap((each) => [0, 1].flatMap((position) => each.state(position)?.store.table ?? []));
+  const primaries = replicas.flatMap((each) => [0, 1].flatMap((position) => each.primary(position)?.store ?? []));
+  expect(sum(primaries.map(({ evictor }) => evictor.sparedBytes))).toBeLessThan(2 * MIB);
+  // The hot values are the oldest of their partitions.
+  const firstSegments = tables.flatMap((table) => [...table.all()].filter(({ serial }) => serial <= 2));
+  expect(firstSegments.length).toBeGreaterThan(0);
+  expect(firstSegments.filter(({ isProtected }) => !isProtected).length).toBe(0);
 });
 
 test('a node that is low on memory skips a partition that it is still taking over', () => {

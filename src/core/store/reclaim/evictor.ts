@@ -217,13 +217,17 @@ export class Evictor {
   private evictColdest(isLastResort: boolean, stepBytes?: number): number {
     const spared = this.newSpared(new Set(), stepBytes);
     const maxSkipped = SKIPPED_PER_VALUE_BYTE * this.limiter.maxValueBytes;
-    for (;;) {
+    for (let keptInPlace = 0; ;) {
       const segment =
         this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? spared.protectedIn ?? NO_NUMBERS);
       if (segment === undefined || (spared.skipped?.size ?? 0) > maxSkipped) {
         if ((spared.skipped?.size ?? 0) === 0) return 0;
         // All values are recently used, but one must be evicted.
         spared.skipped = undefined;
+        continue;
+      }
+      if (this.offset === 0 && keptInPlace < MAX_SKIPPED && this.tryKeepInPlace(segment)) {
+        keptInPlace++;
         continue;
       }
       // A release is pending or the step has moved records, and this segment may need more moves than are left.
@@ -241,6 +245,14 @@ export class Evictor {
       if (bytes > 0 || segment.liveBytes > 0) return bytes;
       this.finish(segment);
     }
+  }
+
+  private tryKeepInPlace(segment: Segment): boolean {
+    if (this.exempt.has(segment) || this.order.tryKeepInPlace?.(segment) !== true) return false;
+    this.segmentSerial = 0;
+    this.openedAtSurvivors = this.store.table.opened;
+    if (this.limiter.usesNodeLimit) this.store.table.unreportedAges.add(segment.number);
+    return true;
   }
 
   /**

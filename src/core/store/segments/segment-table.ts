@@ -33,6 +33,8 @@ export class SegmentTable {
   readonly ghosts = new GhostQueue();
   /** The ranks of its segments depend on it. */
   readonly protection = new Protection();
+  /** At a primary in ecc mode, the numbers of the segments whose age has changed without a log entry. */
+  readonly unreportedAges = new Set<number>();
   /** Read-only for other classes. */
   sealed = new SealedQueues();
   /** Its parts are segment numbers. It learns of seals, and of changes to sealed segments other than their use. */

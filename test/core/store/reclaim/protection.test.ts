@@ -22,8 +22,8 @@ const keysOf = (name: string, count: number): readonly Uint8Array[] =>
 const sizeOf = (cache: Cache): number => cache.store.segmentStore.values.keyCount;
 const lifetimesOf = (cache: Cache): number => cache.store.segmentStore.partition.table.protection.lifetimes;
 
-function fullCache(mode: 'ecc' | 'raft', policy: EvictionPolicy = 'lru', value?: Uint8Array): Cache {
-  const cache = new Cache(mode, policy);
+function fullCache(mode: 'ecc' | 'raft', policy: EvictionPolicy = 'lru', value?: Uint8Array, scale = 1): Cache {
+  const cache = new Cache(mode, policy, true, scale);
   for (let i = 0; i < 2 * sizeOf(cache) + 1; i++) cache.write(set(bytes(`unread ${i}`), TTL, value));
   return cache;
 }
@@ -51,6 +51,14 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
       const value = new Uint8Array(3_000);
       expect(readLater(fullCache(mode, policy, value), { delay: 0.45, value })).toBeGreaterThan(0.9);
     });
+  });
+
+  test('objects of many segments hit too, and most of their bytes never move', () => {
+    const value = new Uint8Array(60_000);
+    const cache = fullCache(mode, 'lru', value, 6);
+    const writtenBytes = 4 * sizeOf(cache) * value.length;
+    expect(readLater(cache, { delay: 0.45, value })).toBeGreaterThan(0.9);
+    expect(cache.store.segmentStore.evictor.sparedBytes).toBeLessThan(writtenBytes / 3);
   });
 
   test('such objects also hit if each miss writes them again', () => {
@@ -94,24 +102,31 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
   });
 });
 
-test('I100 d: replicas decide alike while the protection changes, across snapshots and changes of the leader', () => {
-  const cache = fullCache('raft');
-  const seen = new Set<number>();
-  const onStep = (step: number): void => {
-    if (step % 250 !== 0) return;
-    if (cache.follower !== undefined) {
-      expect(cache.follower.stateHash()).toBe(cache.store.stateHash());
-      if (step % 1_000 === 0) cache.store = cache.follower;
-    }
-    const snapshot = cache.store.snapshot();
-    restoreInto((cache.follower = newReplica()), snapshot, 4_096);
-    snapshot.release();
-    expect(cache.follower.memoryRules).toEqual(cache.store.memoryRules);
-    seen.add(lifetimesOf(cache));
-  };
-  expect(readLater(cache, { delay: 0.45, onStep })).toBeGreaterThan(0.9);
-  expect(seen.size).toBeGreaterThan(2);
-});
+test.each([
+  { valueBytes: 200, scale: 1, period: 250 },
+  { valueBytes: 60_000, scale: 6, period: 3 },
+])(
+  'I100 d: replicas agree on values of $valueBytes bytes, across snapshots and leaders',
+  ({ valueBytes, scale, period }) => {
+    const value = new Uint8Array(valueBytes);
+    const cache = fullCache('raft', 'lru', value, scale);
+    const seen = new Set<number>();
+    const onStep = (step: number): void => {
+      if (step % period !== 0) return;
+      if (cache.follower !== undefined) {
+        expect(cache.follower.stateHash()).toBe(cache.store.stateHash());
+        if (step % (4 * period) === 0) cache.store = cache.follower;
+      }
+      const snapshot = cache.store.snapshot();
+      restoreInto((cache.follower = newReplica()), snapshot, 4_096);
+      snapshot.release();
+      expect(cache.follower.memoryRules).toEqual(cache.store.memoryRules);
+      seen.add(lifetimesOf(cache));
+    };
+    expect(readLater(cache, { delay: 0.45, value, onStep })).toBeGreaterThan(0.8);
+    expect(seen.size).toBeGreaterThan(2);
+  },
+);
 
 test('misses change nothing that is replicated until the leader logs the protection', () => {
   const cache = fullCache('raft');

@@ -12,14 +12,14 @@
  *   protected      evicted               moves to a protected segment, is renewed, and pays one use
  *
  * A key that returns while the ghost queue remembers it starts with uses (key-use.ts). The other records of a large value
- * follow its first one. Ranks follow from the logged commands, so all members agree on which partition is coldest.
+ * follow its first one, and a segment that holds nothing else changes its queue or age in place. Ranks follow from the logged commands, so all members agree on which partition is coldest.
  *
  * Replicas in raft mode decide by this order, so it is part of the log format.
  */
 import { findHead } from '../../collections/bucket-records.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../segments/layout.js';
 import type { PartitionStore } from '../../segments/partition-store.js';
-import { isHead, isNumbered, type RecordView } from '../../segments/record.js';
+import { isHead, isNumbered, RECORD_FRAGMENT, RecordView } from '../../segments/record.js';
 import type { SegmentFilter } from '../../segments/sealed-queues.js';
 import type { Segment } from '../../segments/segment.js';
 import type { SegmentOrder } from './segment-order.js';
@@ -40,6 +40,8 @@ const MIN_PROBATION_SHARE = 1 / 4;
  * a short protection it could be due at once, and its renewed records would pay all their uses in a row.
  */
 const MIN_STAY_SHARE = 1 / 2;
+/** A segment with more fragments is not kept in place, which bounds the lookups for it. */
+const MAX_KEPT_FRAGMENTS = 32;
 
 /** What the policy may evict. */
 export interface EvictionScope {
@@ -56,6 +58,7 @@ export class S3FifoOrder implements SegmentOrder {
   debtBytes = 0;
   private readonly store: PartitionStore;
   private readonly scope: EvictionScope;
+  private readonly view = new RecordView();
 
   constructor(store: PartitionStore, scope: EvictionScope) {
     this.store = store;
@@ -91,6 +94,22 @@ export class S3FifoOrder implements SegmentOrder {
 
   isPart({ kind }: RecordView): boolean {
     return isNumbered(kind) || isHead(kind);
+  }
+
+  /**
+   * The debt allows only a few segments to move for each eviction, so larger values that are in use would pile up on
+   * probation and displace the new ones. First records still move, which tells other members that the value is protected.
+   */
+  tryKeepInPlace(segment: Segment): boolean {
+    const { store, view } = this;
+    if (!store.formats.adaptsProtection || segment.liveBytes === 0 || segment.liveBytes < segment.length) return false;
+    for (let offset = 0, count = 0; offset < segment.length; offset += view.sizeBytes) {
+      segment.read(offset, view);
+      if (++count > MAX_KEPT_FRAGMENTS || !store.isRecordAt(segment, offset, view)) return false;
+      if (view.kind !== RECORD_FRAGMENT || !this.isInUse(segment, offset, view)) return false;
+    }
+    store.table.setAge(segment, 'move', segment.isProtected ? store.table.clock.openings : segment.usedAt);
+    return true;
   }
 
   /** No record is moved twice in one eviction, because each round may hold a block until its release is committed. */

@@ -14,6 +14,8 @@ export interface SegmentOrder {
   isInUse(segment: Segment, offset: number, view: RecordView): boolean;
   /** Returns whether the record is one of many that are kept or evicted together. */
   isPart(view: RecordView): boolean;
+  /** Keeps a whole segment without moving its records, if all of them should stay. Returns whether it did. */
+  tryKeepInPlace?(segment: Segment): boolean;
   /**
    * Returns whether another record may be moved instead of evicted.
    * @param wasSpared Whether the current eviction has moved it already.
