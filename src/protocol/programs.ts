@@ -23,3 +23,12 @@ export function isMessage(request: KvRequest): boolean {
 export function mayHaveEffect(request: KvRequest): boolean {
   return mayChange(request) || isMessage(request);
 }
+
+/** See `Script.signal`. */
+export function signalOf(request: KvRequest): AbortSignal | undefined {
+  return request.type === 'transaction' ? request.script?.signal : undefined;
+}
+
+export function isStagedRead(request: KvRequest): request is ScriptedTransaction {
+  return isScripted(request) && request.script.readsOnly && isStaged(request);
+}

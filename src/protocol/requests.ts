@@ -122,6 +122,8 @@ export interface Script {
   replyToValues?(values: readonly (Uint8Array | null)[], hits: number): Uint8Array;
   /** The keys as the client has named them, if `requests` omits some or their repetitions. It is never encoded. */
   readonly namedKeys?: readonly Uint8Array[];
+  /** Aborts once nobody waits for the result of a staged program that only reads (I68 j). It is never encoded. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

@@ -17,7 +17,7 @@ import type { WriteAttempt, WriteId } from '../../protocol/write-ids.js';
 import { type Caller, type KvReply, releaseReply } from '../../protocol/replies.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { KvRequest } from '../../protocol/requests.js';
-import { isMessage, isStaged, mayHaveEffect } from '../../protocol/programs.js';
+import { isMessage, isStaged, mayHaveEffect, signalOf } from '../../protocol/programs.js';
 import { NO_INVALIDATIONS } from '../../core/store/watch/invalidations.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { InternalErrors } from '../../service/containment/internal-errors.js';
@@ -501,6 +501,8 @@ export class PendingRequests implements RequestSet {
       }
       this.oldestAnswered = 0;
       for (const pending of this.open.all.filter(({ deadlineMs }) => deadlineMs <= nowMs)) this.maybeExpire(pending);
+      for (const pending of this.open.all.filter(({ request }) => signalOf(request)?.aborted === true))
+        pending.failed(new DcacheError('CANCELLED', 'nobody waits for the reply any more'));
       if (this.open.size > 0 && !this.sweeping) this.sweepLater();
     });
   }

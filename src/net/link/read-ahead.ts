@@ -22,6 +22,8 @@ export interface ReadAheadDeps {
   /** Returns whether replies wait for the client to read. */
   isOutputBlocked(): boolean;
   mustSeeEnd?(): boolean;
+  /** Returns whether the end is worth noticing, if little input precedes it. */
+  wantsEnd?(): boolean;
   /** Called if the end must be noticed, but nothing more may be buffered. */
   onEndHidden?(): void;
 }
@@ -29,6 +31,8 @@ export interface ReadAheadDeps {
 /** A client that reads nothing for this long may be blocked in a write. */
 const SILENCE_MS = 50;
 const MIN_CHUNK_BYTES = 8 * 1024;
+/** The most input behind which an end that is only wanted is looked for. */
+const LOOKAHEAD_BYTES = 64 * 1024;
 const CHUNK_OVERHEAD_BYTES = 128;
 const UNAUTHENTICATED_BYTES = 1024 * 1024;
 
@@ -64,7 +68,7 @@ export class ReadAhead {
     this.update();
   }
 
-  /** Call it when the result of `isOutputBlocked` or `mustSeeEnd` may have changed. */
+  /** Call it when the result of `isOutputBlocked`, `mustSeeEnd` or `wantsEnd` may have changed. */
   onOutput(): void {
     if (this.isPaused) this.update();
   }
@@ -120,7 +124,8 @@ export class ReadAhead {
     if (this.claim !== undefined) memory.awaitClient(this.claim, waitsForClient || mustSeeEnd ? client : undefined);
     const hasRoom = !isFull && this.claim?.wanted === undefined;
     if (mustSeeEnd && !hasRoom) this.deps.onEndHidden?.();
-    const mayRead = !this.isPaused || ((this.isClientSilent || mustSeeEnd) && hasRoom);
+    const wantsEnd = this.bytes < LOOKAHEAD_BYTES && this.deps.wantsEnd?.() === true;
+    const mayRead = !this.isPaused || ((this.isClientSilent || mustSeeEnd || wantsEnd) && hasRoom);
     if (!mayRead) source.pause();
     else if (source.isPaused()) source.resume();
   }

@@ -152,6 +152,11 @@ export interface ClientConnection extends AwaitedClient, RequestsOwner {
   readonly isFull: boolean;
   /** Whether replies can no longer be sent. */
   readonly isGone: boolean;
+  /**
+   * Runs a large read that has no effect but its reply. The signal aborts with CANCELLED once that cannot be delivered.
+   * @param mayOpenReply False if the reply may be of another type than is usual for its command.
+   */
+  whileWanted<Result>(read: (signal: AbortSignal) => Promise<Result>, mayOpenReply?: boolean): Promise<Result>;
   /** Lets a barrier command write to the socket itself, unless other output may come. */
   takeSocket(): Socket | undefined;
   /** Returns the bytes of unparsed input and of unsent output. */

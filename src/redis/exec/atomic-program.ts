@@ -34,6 +34,8 @@ export function escalate<Result>(unit: Tiers<Result>, ask: Ask, tier: Tier): Pro
 
 interface Commands extends CommandList {
   readonly readsOnly: boolean;
+  /** Set if commands with effects run only after this list has succeeded. */
+  readonly precedesEffects?: boolean;
   readonly tier?: Tier;
 }
 
@@ -46,10 +48,12 @@ export async function executeAtomically(
 ): Promise<Exclude<CommandReplies, 'tooLarge'>> {
   const { readsOnly, tier = firstTier(client, {}) } = list;
   const named = routingKeys(keys);
+  const mayBeAbandoned = readsOnly && list.precedesEffects !== true;
   const script = (): Script => ({ program: encodeCommands(list), readsOnly });
   const unit: Tiers<CommandReplies> = {
     oneStep: () => tryOneStep(ask, named, script()).then((encoded) => encoded && decodeReplies(encoded)),
-    staged: async () => inSlices(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly))),
+    staged: async () =>
+      inSlices(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly, mayBeAbandoned))),
   };
   const replies = await escalate(unit, ask, tier);
   assert(replies !== 'tooLarge', 'a staged batch throws if it is too large');

@@ -170,16 +170,17 @@ export abstract class CommandRequest extends OrderedRequest {
     const isGet = request.type === 'get';
     const claimed: KvRequest = isGet && request.ifLarge === 'describe' ? { ...request, ifLarge: 'claimed' } : request;
     const claimedBytes = isGet && request.hash !== undefined ? COLLECTION_COPIES * bytes : bytes;
-    const read = async (): Promise<Outcome | undefined> => {
-      if (client.connection.isGone) return undefined;
-      return client.memory.forReply(claimedBytes, bytes > SMALL_READ_BYTES, () =>
-        client.requests.sendImmediately(claimed),
-      );
-    };
+    const { connection } = client;
+    const send = (): Promise<Outcome | undefined> =>
+      connection.isGone ? Promise.resolve(undefined) : client.requests.sendImmediately(claimed);
+    const read = (): Promise<Outcome | undefined> =>
+      connection.isGone
+        ? Promise.resolve(undefined)
+        : connection.whileWanted(() => client.memory.forReply(claimedBytes, bytes > SMALL_READ_BYTES, send));
     this.request = claimed;
     this.isRepeated = true;
     this.order?.onResent(this);
-    const { turns, onInternalError } = client.connection;
+    const { turns, onInternalError } = connection;
     detach(turns.run(read, this).catch(asDcacheError), onInternalError, (answer) =>
       answer === undefined ? this.finish(null) : this.onAnswer(answer),
     );

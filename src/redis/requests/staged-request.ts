@@ -21,6 +21,7 @@ const EXPECTED_REPLY_BYTES = 4 * 1024 * 1024;
 /**
  * Returns the program's encoded result.
  * @param keys All declared and watched keys: at least one.
+ * @param mayBeAbandoned Whether nothing but the reply depends on the result (I68 j).
  * @throws DcacheError VALUE_TOO_LARGE above the limits.
  */
 export async function sendStaged(
@@ -29,14 +30,26 @@ export async function sendStaged(
   keys: readonly Uint8Array[],
   program: Uint8Array | CommandList,
   readsOnly: boolean,
+  mayBeAbandoned = readsOnly,
 ): Promise<Uint8Array> {
-  const run = async (): Promise<Uint8Array> => {
+  const { connection, memory } = client;
+  const send = async (signal?: AbortSignal): Promise<Uint8Array> => {
+    signal?.throwIfAborted();
     await client.node.service.untilCaughtUp();
     const staged = await inSlices(checkAndEncode(client, keys, program));
-    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys });
+    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys, signal });
   };
+  const claimAndSend = (signal?: AbortSignal): Promise<Uint8Array> =>
+    memory.forReply(
+      EXPECTED_REPLY_BYTES,
+      client.wait === undefined,
+      () => send(signal),
+      ({ length }) => length,
+    );
+  // If a watched key has changed, the reply is null.
+  const mayOpenReply = program instanceof Uint8Array || program.watched.length === 0;
   const encodedReply = await client.inTurn(() =>
-    client.memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length),
+    mayBeAbandoned ? connection.whileWanted(claimAndSend, mayOpenReply) : claimAndSend(),
   );
   if (isTooLargeResult(encodedReply))
     throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);

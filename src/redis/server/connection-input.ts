@@ -29,6 +29,7 @@ const MAX_PEEKED_BYTES = 2 * LIMITS.borrowedValueBytes;
 interface InputOwner extends AwaitedClient {
   readonly client: RedisClient;
   readonly isClosing: boolean;
+  readonly hasLargeReads: boolean;
   readonly output: { readonly slots: readonly ReplySlot[] };
   /** Called when there may be a further request. */
   advance(): void;
@@ -68,6 +69,7 @@ export class ConnectionInput implements SocketReader {
       logger: client.logger,
       isOutputBlocked: () => socket.writableNeedDrain,
       mustSeeEnd: () => this.isConfirming || client.wait !== undefined,
+      wantsEnd: () => connection.hasLargeReads,
       onEndHidden: () => {
         this.wasEndHidden = true;
         client.wait?.stop(TOO_MUCH_BEHIND);

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import type { AwaitedClient } from '../../service/working-memory.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
@@ -15,6 +16,7 @@ import { failureReply } from '../definition/error-replies.js';
 import { commandFailure, containedFailure } from '../exec/command-request.js';
 import { writeReply } from '../resp/encode-reply.js';
 import { LARGE_BYTES } from '../resp/large-replies.js';
+import { type Opening, openingOf, writeOpenedReply } from '../resp/opened-replies.js';
 import { errorPrefix, isError, type Pieces, releaseRedisReply, type Reply, replyBytes } from '../resp/replies.js';
 import type { ReplyBuffer } from '../resp/reply-buffer.js';
 import type { ConnectionInput } from './connection-input.js';
@@ -68,6 +70,8 @@ export class ConnectionOutput {
   private readonly pushes = new PushQueue();
   /** The number of large replies that wait to have their next piece built. */
   private assemblingCount = 0;
+  /** The first byte of the next reply, if `probe` has sent it. */
+  private opening: Opening | undefined;
   private isFlushDue = false;
   private isFlushScheduled = false;
   private stopWatchingPause: (() => void) | undefined;
@@ -133,14 +137,37 @@ export class ConnectionOutput {
     if (isSuppressed) return releaseRedisReply(reply);
     const { output } = this.shared;
     const { totalBytes } = output;
+    const { opening } = this;
+    this.opening = undefined;
     try {
-      writeReply(output, reply, protocol);
+      if (opening === undefined) writeReply(output, reply, protocol);
+      else writeOpenedReply(output, reply, protocol, opening);
     } catch (error) {
       output.truncate(totalBytes);
       releaseRedisReply(reply);
       const failure = failureReply(containedFailure(this.client, command, error), true);
-      for (let i = 0; i < count; i++) writeReply(output, failure, protocol);
+      if (opening !== undefined) writeOpenedReply(output, failure, protocol, opening);
+      else for (let i = 0; i < count; i++) writeReply(output, failure, protocol);
     }
+  }
+
+  /** Makes the socket fail if its client has hung up (hang-up-watch.ts). */
+  probe(mayOpenReply: boolean): void {
+    const { socket, client, input } = this;
+    input.readAhead.onOutput();
+    if (input.hasEnded) this.flush();
+    // A pending write fails by itself.
+    if (!socket.writable || socket.writableLength > 0) return;
+    const [next] = this.slots;
+    // Beside other requests, the next reply may not be that of the large read.
+    const isAlone = client.requests.runningCount === 1 && client.tracking === undefined && !client.isSubscribed;
+    const isOpenable = input.hasEnded && mayOpenReply && isAlone && this.opening === undefined;
+    if (isOpenable && next?.isSuppressed === false) {
+      this.opening = openingOf(next.command?.name ?? '', next.protocol);
+      if (this.opening !== undefined) socket.write(this.opening);
+    }
+    // While the socket is not read, only a write reports a reset.
+    socket.write(EMPTY_BYTES);
   }
 
   /** @param batch The batch that has a new reply. */
@@ -172,6 +199,8 @@ export class ConnectionOutput {
    */
   push(bytes: Uint8Array | (() => void), isUrgent = false): void {
     const { slots, client, pushes } = this;
+    // The message would land within a reply, on a connection that is about to close.
+    if (this.opening !== undefined) return;
     if (typeof bytes === 'function') return pushes.defer(bytes);
     if (!isUrgent) pushes.runDeferred();
     if (isUrgent || slots.length === (client.wait === undefined ? 0 : 1)) pushes.add(bytes);

@@ -27,6 +27,7 @@ import { ConnectionInput } from './connection-input.js';
 import { ConnectionOutput, type SharedOutputState } from './connection-output.js';
 import { findCommand } from './find-command.js';
 import { gatherSets, mayGatherSets } from './gather-sets.js';
+import { HangUpWatch } from './hang-up-watch.js';
 import { ReplySlot } from './reply-slot.js';
 import { SetRun } from './set-run.js';
 
@@ -67,6 +68,8 @@ export class RedisConnection implements ClientConnection {
   /** This connection's part of `shared.inProgress`. */
   private inProgress = 0;
   private isAborted = false;
+  /** Undefined until the first large read. */
+  private hangUpWatch: HangUpWatch | undefined;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -90,6 +93,7 @@ export class RedisConnection implements ClientConnection {
   }
 
   private onSocketClosed(): void {
+    this.hangUpWatch?.onGone();
     this.isOrphaned = !this.isDropped && !this.isClosing && this.input.hasBytes;
     if (!this.isOrphaned) return this.onClosed();
     this.output.flush();
@@ -143,6 +147,19 @@ export class RedisConnection implements ClientConnection {
 
   get isGone(): boolean {
     return this.socket.destroyed;
+  }
+
+  whileWanted<Result>(read: (signal: AbortSignal) => Promise<Result>, mayOpenReply = true): Promise<Result> {
+    this.hangUpWatch ??= new HangUpWatch({
+      guard: (step) => this.guard(step),
+      probe: (mayOpen) => this.output.probe(mayOpen),
+    });
+    if (this.isGone) this.hangUpWatch.onGone();
+    return this.hangUpWatch.run(read, mayOpenReply);
+  }
+
+  get hasLargeReads(): boolean {
+    return this.hangUpWatch?.hasReads === true;
   }
 
   get isHeldBack(): boolean {

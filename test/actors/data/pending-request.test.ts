@@ -87,6 +87,17 @@ test('no request stays beyond its deadline', async () => {
   expect(long.outcome).toBe(TOO_LATE);
 });
 
+test('a program ends once nobody waits for its result', async () => {
+  const controller = new AbortController();
+  const script = { program: Uint8Array.of(0), readsOnly: true, signal: controller.signal };
+  const read = watch(accept({ type: 'transaction', key: Uint8Array.of(1), unchanged: [], requests: [], script }));
+  await scheduler.advance(100);
+  expect(read.outcome).toBe('open');
+  controller.abort();
+  await scheduler.advance(30);
+  expect([read.outcome, requests.count]).toMatchObject([{ code: 'CANCELLED' }, 0]);
+});
+
 test('one request more than the limit is refused, and accepted again when one is answered', async () => {
   const replies = Array.from({ length: LIMITS.maxRequestsInFlight }, () => accept());
   await expect(accept()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'not-done' });

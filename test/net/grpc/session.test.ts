@@ -8,13 +8,17 @@ import { pipeline } from 'node:stream/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { finished } from '../../../src/base/paced.js';
+import { signalOf } from '../../../src/protocol/programs.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
+import { asStagedProgram } from '../../../src/protocol/staged-program.js';
 import { UnresponsiveAddress } from '../../../src/net/grpc/channel.js';
 import { ClientServer } from '../../../src/net/grpc/client-server.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { SessionForwarder } from '../../../src/net/grpc/session/session-forwarder.js';
 import type { Topology } from '../../../src/service/topology.js';
+import { forward } from '../../support/callers.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 import { raftTopology } from '../../support/topology.js';
 import { MAX_WAIT_MS } from '../../support/until.js';
@@ -84,6 +88,24 @@ test('a forwarder reports a port that a request could not connect to, until it i
   await waitFor('it has connected without a request', () => !forwarder.cannotConnect(address));
   forwarder.close();
 });
+
+test.each(['is abandoned', 'loses its session'])(
+  'a forwarded staged read that %s stops at its executor',
+  async (how) => {
+    const [forwarder, controller] = [new SessionForwarder(() => ''), new AbortController()];
+    const script = { program: finished(asStagedProgram([key], key)), readsOnly: true, signal: controller.signal };
+    const read: KvRequest = { type: 'transaction', key, unchanged: [], requests: [GET], script };
+    const failure = failureOf(forward(forwarder, `127.0.0.1:${port}`, read, LONG_TIMEOUT_MS));
+    await arrive(1);
+    const signal = signalOf(cache.received[0]!.request);
+    expect(signal?.aborted).toBe(false);
+    if (how === 'is abandoned') controller.abort();
+    else forwarder.close();
+    await waitFor('the executor is told', () => signal?.aborted === true);
+    expect(await failure).toBeInstanceOf(DcacheError);
+    forwarder.close();
+  },
+);
 
 test('a forwarder reaches a node whose handshake takes longer than the connect timeout', async () => {
   const listener = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');

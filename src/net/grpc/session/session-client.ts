@@ -16,6 +16,7 @@ import { asDcacheError, DcacheError, internalFailure, type ErrorCode } from '../
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { WriteId } from '../../../protocol/write-ids.js';
+import { isStagedRead } from '../../../protocol/programs.js';
 import type { KvReply } from '../../../protocol/replies.js';
 import type { KvRequest } from '../../../protocol/requests.js';
 import { isStaged, mayHaveEffect } from '../../../protocol/programs.js';
@@ -513,7 +514,8 @@ export class SessionClient {
   }
 
   private fail(open: PendingCall, error: DcacheError): void {
-    const isInProgress = this.downloads.has(open.id) || (open.announced && !open.mayHaveApplied);
+    const isInProgress =
+      this.downloads.has(open.id) || (open.mayHaveApplied ? isStagedRead(open.request) : open.announced);
     if (!this.settle(open)) return;
     if (isInProgress) this.cancel(open.id);
     open.reject(error);

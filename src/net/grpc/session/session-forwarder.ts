@@ -5,6 +5,7 @@ import type { DataPeer } from '../../../core/cluster/view.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { detach, rethrow } from '../../../base/scheduling/detach.js';
+import { signalOf } from '../../../protocol/programs.js';
 import type { Caller } from '../../../protocol/replies.js';
 import type { KvRequest } from '../../../protocol/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
@@ -59,7 +60,9 @@ export class SessionForwarder implements Forwarder {
       used.hasFailed ||= failure.code === 'UNREACHABLE';
       caller.onFailure(failure);
     };
-    detach(used.session.execute(request, timeoutMs, true), onError, (reply) => caller.onReply(reply));
+    detach(used.session.execute(request, timeoutMs, true, signalOf(request)), onError, (reply) =>
+      caller.onReply(reply),
+    );
   }
 
   prepare(clientAddress: string): void {

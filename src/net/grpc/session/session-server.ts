@@ -17,7 +17,7 @@ import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import { detach } from '../../../base/scheduling/detach.js';
 import { releaseReply } from '../../../protocol/replies.js';
 import { type KvRequest, withPin } from '../../../protocol/requests.js';
-import { isStaged, mayHaveEffect } from '../../../protocol/programs.js';
+import { isStaged, isStagedRead, mayHaveEffect } from '../../../protocol/programs.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';
@@ -82,6 +82,8 @@ export class SessionServer {
   /** The scans with values that are in progress, and those queued behind them. */
   private scans = 0;
   private readonly waitingScans: Work[] = [];
+  /** The staged reads in progress, by id. */
+  private readonly stagedReads = new Map<number, AbortController>();
   private inputEnded = false;
   private shuttingDown = false;
   private closed = false;
@@ -242,14 +244,19 @@ export class SessionServer {
 
   /** Never rejects; any failure becomes the reply. */
   private serve(work: Work): Promise<void> {
-    const { id, request, forwarded, timeoutMs, release } = work;
+    const { id, forwarded, timeoutMs } = work;
+    const request = this.cancellable(work);
+    const release = (): void => {
+      this.stagedReads.delete(id);
+      work.release?.();
+    };
     this.open++;
     return this.deps.service
       .execute(forwarded ? NODE_AUTH_CONTEXT : this.deps.authContext, request, timeoutMs, forwarded)
       .then(
         (reply) => {
           this.open--;
-          release?.();
+          release();
           try {
             this.answer(work, reply);
           } catch (error) {
@@ -259,10 +266,18 @@ export class SessionServer {
         },
         (error: unknown) => {
           this.open--;
-          release?.();
+          release();
           this.refuse(id, this.deps.service.errors.failureOf(error, mayHaveEffect(request)));
         },
       );
+  }
+
+  /** Lets `cancel` stop a staged read (I68 j). */
+  private cancellable({ id, request }: Work): KvRequest {
+    if (!isStagedRead(request)) return request;
+    const controller = new AbortController();
+    this.stagedReads.set(id, controller);
+    return { ...request, script: { ...request.script, signal: controller.signal } };
   }
 
   private answer({ id, request, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
@@ -286,6 +301,7 @@ export class SessionServer {
     this.intake.startAll();
     this.uploads.drop(id);
     this.replies.drop(id);
+    this.stagedReads.get(id)?.abort();
   }
 
   private get mayStartRequests(): boolean {
@@ -347,6 +363,7 @@ export class SessionServer {
     this.input.dropAll();
     this.uploads.dropAll();
     this.replies.close();
+    for (const controller of this.stagedReads.values()) controller.abort();
     this.unsubscribeTopology();
   }
 }

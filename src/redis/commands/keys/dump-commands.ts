@@ -82,7 +82,7 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
     }
   };
   return client.requests.change(key, 'read', async (askNow) => {
-    const reply = await client.inTurn(() => read(askNow));
+    const reply = await client.inTurn(() => client.connection.whileWanted(() => read(askNow)));
     countLookup(client.node.service.activity, reply !== null);
     return reply;
   });

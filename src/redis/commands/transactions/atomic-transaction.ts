@@ -7,7 +7,7 @@ import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureText, PIPELINE_HINT } from '../../definition/error-replies.js';
-import { isBlockingPop, writes } from '../../definition/queued-commands.js';
+import { isBlockingPop, isSideEffectFree, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
 import { hasDatabaseLocks, inDatabaseWords } from '../../exec/keyspace-program.js';
 import { firstTier, type Tier } from '../../exec/plan-route.js';
@@ -31,6 +31,8 @@ interface Unit {
   readonly watched: readonly WatchedKey[];
   readonly keys: readonly Uint8Array[];
   readonly readsOnly: boolean;
+  /** Whether a step without keys has an effect, as PUBLISH has. */
+  readonly precedesEffects: boolean;
   readonly tier: Tier;
 }
 
@@ -65,10 +67,10 @@ export function transactionFailure(error: DcacheError, isWrite: boolean): Reply 
 function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
   const sent: Step[] = [];
   const keys = watched.map(({ key }) => key);
-  let [elements, bytes, readsOnly] = [0, 0, true];
+  let [elements, bytes, readsOnly, precedesEffects] = [0, 0, true, false];
   let homeKey: Uint8Array | undefined;
   yield* forEachPaced(steps, (step) => {
-    if (step.keys === undefined) return;
+    if (step.keys === undefined) return void (precedesEffects ||= !isSideEffectFree(step.queued));
     const { queued, listed } = step;
     sent.push(step);
     for (const key of step.keys) keys.push(key);
@@ -87,6 +89,7 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     watched: readsOnly ? watched.map(withoutAbsence) : watched,
     keys: routingKeys(tier === 'staged' ? yield* distinctKeys(keys) : keys),
     readsOnly,
+    precedesEffects,
     tier,
   };
 }
@@ -110,7 +113,7 @@ function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]>
 }
 
 async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
-  const { sent, watched, keys, readsOnly, tier } = unit;
+  const { sent, watched, keys, readsOnly, precedesEffects, tier } = unit;
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
@@ -120,6 +123,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
     commands: prefix.length === 0 ? commands : [...prefix, ...commands],
     protocol: client.protocol,
     readsOnly,
+    precedesEffects,
     tier,
   };
   const replies = await executeAtomically(client, ask, keys, list);
