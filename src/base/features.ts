@@ -36,6 +36,8 @@ export const FEATURE_VERSIONS = {
   hugeValues: 17,
   /** A Raft leader logs how long used keys are protected, and replicas protect large values in place (I100 d). */
   adaptiveEviction: 17,
+  /** A program can describe strings, so that a large MGET fetches each value once (I220). */
+  describedValues: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

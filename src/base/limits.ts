@@ -29,6 +29,8 @@ export const LIMITS = {
   maxBatchedSteps: 256,
   /** Limits each of the arguments, reads, writes and reply of a command, transaction or script (a staged batch). */
   maxAtomicBytes: 256 * MIB,
+  /** Limits the values of an MGET instead. Its node holds them once, and a staged batch would hold them twice (I220). */
+  maxGatheredBytes: 512 * MIB,
   /** Limits the keys and, separately, the commands of a staged batch. */
   maxAtomicItems: 1_048_576,
   /** The longest that one run of a staged program may take. */

@@ -127,6 +127,12 @@ const VALUES = {
   prefetchBytes: 256 * KIB,
   /** The keys of a batch of optimistic reads. Only a single program makes a larger one. */
   optimisticBatchKeys: 256,
+  /** The largest string that an optimistic read includes. */
+  optimisticValueBytes: 16 * KIB,
+  /** The largest string that a description of values includes, because a request of its own would cost more (I220). */
+  includedValueBytes: KIB,
+  /** The described values that are fetched together. */
+  gatheredKeys: 256,
   /** The keys of a shared attempt. Its programs may run several times, each time without a pause. */
   sharedAttemptKeys: 1_024,
   /** Beyond this many keys, a program gives up its attempt and is staged, because each run blocks the node. */

@@ -32,3 +32,6 @@ export function signalOf(request: KvRequest): AbortSignal | undefined {
 export function isStagedRead(request: KvRequest): request is ScriptedTransaction {
   return isScripted(request) && request.script.readsOnly && isStaged(request);
 }
+
+/** The command that finds the versions and sizes of strings, and reads only small ones (I220). */
+export const DESCRIBE_COMMAND = 'mget|describe';

@@ -105,6 +105,12 @@ export interface SeenKey {
   readonly absence?: number;
 }
 
+/** What a read of strings has found under a key. A large string comes without its content. */
+export type FoundValue =
+  | 'missing'
+  | 'other-type'
+  | { readonly version: number; readonly bytes: number; readonly content: Uint8Array | undefined };
+
 /**
  * A program that runs where a transaction is executed, and determines the requests that it consists of
  * (store/scripts.ts).
@@ -117,9 +123,9 @@ export interface Script {
   readonly readsOnly: boolean;
   /**
    * Returns the result of MGET without an overlay. Only the node that has received the command has it.
-   * @param hits The number of keys that exist, with any type.
+   * @param found The state of the request's keys at one moment, which is handed over.
    */
-  replyToValues?(values: readonly (Uint8Array | null)[], hits: number): Uint8Array;
+  replyToValues?(found: FoundValue[]): Uint8Array;
   /** The keys as the client has named them, if `requests` omits some or their repetitions. It is never encoded. */
   readonly namedKeys?: readonly Uint8Array[];
   /** Aborts once nobody waits for the result of a staged program that only reads (I68 j). It is never encoded. */

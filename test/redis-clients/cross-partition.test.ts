@@ -162,6 +162,24 @@ test('commands and a watched transaction may exceed one step', async () => {
   expect([await redis.exists('small'), await redis.del(keys)]).toEqual([1, 5]);
 });
 
+test.each([
+  [6, 1_200_000],
+  [100, 16_000],
+  [2_100, 1_100],
+])('an MGET of %d values of %d bytes sees all of an MSET or none', async (count, bytes) => {
+  const keys = times(count, (i) => `value:${i}`);
+  const write = (letter: string): Promise<unknown> => redis.mset(keys.flatMap((key) => [key, letter.repeat(bytes)]));
+  await write('a');
+  let isWriting = true;
+  const read = async (reader: Redis): Promise<void> => {
+    while (isWriting) expect([...new Set(await reader.mget(keys))].map((value) => value?.length)).toEqual([bytes]);
+  };
+  const writeAll = async (): Promise<void> => {
+    for (const letter of 'bcd') await write(letter);
+  };
+  await Promise.all([read(connect(1)), read(connect(2)), writeAll().finally(() => (isWriting = false))]);
+});
+
 test('a large element does not block a consumer of several lists', async () => {
   await redis.rpush('second', 'e'.repeat(3_000_000));
   expect((await redis.blpop('first', 'second', 0))?.[1].length).toBe(3_000_000);

@@ -20,6 +20,13 @@ export function retainedLimitError(item: ChargedItem): string {
   return `OOM this node has reached its limit for ${item.replace('_', ' ')}; use another node, or see INFO memory`;
 }
 
+interface ReplyClaimOptions<Result> {
+  /** Returns the size of the reply, if that may differ from the expected one. */
+  readonly bytesOf?: (result: Result) => number;
+  /** Called before the request waits for its claim. */
+  readonly onWait?: () => void;
+}
+
 export class ConnectionMemory {
   /** The claim for the incomplete request or the open transaction. */
   input: Claim | undefined;
@@ -151,16 +158,17 @@ export class ConnectionMemory {
     expectedBytes: number,
     mayWait: boolean,
     run: () => Promise<Result>,
-    bytesOf: (result: Result) => number = () => expectedBytes,
+    { bytesOf, onWait }: ReplyClaimOptions<Result> = {},
   ): Promise<Result> {
     const { memory } = this;
     const claim = memory.open('reply', this);
     // A command may make several such requests, and must not wait for itself.
     this.releaseFinished();
+    if (mayWait && !memory.tryGrow(claim, expectedBytes)) onWait?.();
     if (mayWait) await memory.untilGrown(claim, expectedBytes);
     try {
       const result = await run();
-      memory.charge(claim, mayWait ? bytesOf(result) : 0);
+      memory.charge(claim, mayWait ? (bytesOf?.(result) ?? expectedBytes) : 0);
       return result;
     } finally {
       (this.finished ??= []).push(claim);

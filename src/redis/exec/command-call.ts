@@ -1,7 +1,5 @@
 /** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
 import { yieldIfDue } from '../../base/scheduling/slices.js';
-import { NO_ITEMS } from '../../base/short-lists.js';
-import { isStorableKey } from '../../protocol/request-checks.js';
 import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
@@ -9,15 +7,12 @@ import type { Command } from '../definition/command.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { SingleCommand } from '../executor/single-command.js';
 import type { AccessKind } from '../ordering/write-order.js';
-import { withLookups } from '../program/lookup-report.js';
 import {
   decodeReplies,
   type CommandList,
   type CommandReplies,
   encodeCommands,
   type WatchedKey,
-  encodeReplies,
-  LazyProgram,
 } from '../program/program.js';
 import { extractReply, YIELDED } from '../requests/command-reply.js';
 import { runDirect } from '../requests/direct-command.js';
@@ -25,11 +20,11 @@ import { isDirectCall, needsProgram, runDirectTransaction } from '../requests/di
 import { tryOneStep } from '../requests/program-request.js';
 import { sendStaged } from '../requests/staged-request.js';
 import { argumentBytes } from '../requests/unit-size.js';
-import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Reply, Protocol } from '../resp/replies.js';
 import { escalate, type Tiers } from './atomic-program.js';
 import type { BatchedCall } from './command-batch.js';
 import { isFieldCommand, type Tier } from './plan-route.js';
+import { ValuesProgram } from './values-program.js';
 
 export function kindOf({ flags, group }: Command): AccessKind {
   if (!flags.includes('write')) return 'read';
@@ -134,29 +129,10 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
   }
 }
 
-/** An MGET, which an optimistic read (I96) answers without encoding or running it. */
-class ValuesProgram extends LazyProgram {
-  readonly decoded: CommandList<Buffer>;
-  readonly readsOnly = true;
-  readonly bytes: number;
-
-  constructor(decoded: CommandList<Buffer>, bytes: number) {
-    super();
-    this.decoded = decoded;
-    this.bytes = bytes;
-  }
-
-  replyToValues(values: readonly (Uint8Array | null)[], hits: number): Uint8Array {
-    const result = encodeReplies([toEncodedReply(values, this.decoded.protocol)]);
-    return withLookups(result, { hits, misses: values.length - hits, undeclared: NO_ITEMS });
-  }
-}
-
-/** An upper bound on the encoding of a command list without its arguments, and on the length prefix of a key. */
-const [ENVELOPE_BYTES, PREFIX_BYTES] = [64, 3];
-
 /** MGET, MSET, DEL and the like. */
 export class MultiKeyCall extends CommandCall {
+  private values: ValuesProgram | undefined;
+
   /** Only a program spans hash slots, and reads without a log entry in raft mode. */
   protected override isDirect(): boolean {
     const isSmallWrite = this.tier !== 'staged' && this.kind !== 'read' && this.words % this.command.keys[2] === 0;
@@ -164,9 +140,19 @@ export class MultiKeyCall extends CommandCall {
   }
 
   override script(isBatched = false): Script {
+    return this.asValues() ?? super.script(isBatched);
+  }
+
+  override async staged(ask: Ask): Promise<Reply> {
+    const replies = await this.asValues()?.gather(this.client, ask);
+    return replies === undefined ? super.staged(ask) : (replies[0] ?? null);
+  }
+
+  private asValues(): ValuesProgram | undefined {
     const { command, args, bytes } = this;
-    if (command.name !== 'mget' || this.usesOneKey || !args.every(isStorableKey)) return super.script(isBatched);
-    return new ValuesProgram(this.list, ENVELOPE_BYTES + bytes + PREFIX_BYTES * args.length);
+    // The request names only the storable keys.
+    if (command.name !== 'mget' || this.usesOneKey || this.keys.length !== args.length) return undefined;
+    return (this.values ??= new ValuesProgram(this.list, args, bytes));
   }
 
   override async oneStep(ask: Ask): Promise<Reply | undefined> {

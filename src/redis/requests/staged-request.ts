@@ -33,29 +33,41 @@ export async function sendStaged(
   mayBeAbandoned = readsOnly,
 ): Promise<Uint8Array> {
   const { connection, memory } = client;
-  const send = async (signal?: AbortSignal): Promise<Uint8Array> => {
-    signal?.throwIfAborted();
-    await client.node.service.untilCaughtUp();
-    const staged = await inSlices(checkAndEncode(client, keys, program));
-    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys, signal });
+  const claimAndSend = (signal?: AbortSignal): Promise<Uint8Array> => {
+    const send = (): Promise<Uint8Array> => sendClaimed(client, ask, keys, program, readsOnly, signal);
+    return memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, send, { bytesOf: ({ length }) => length });
   };
-  const claimAndSend = (signal?: AbortSignal): Promise<Uint8Array> =>
-    memory.forReply(
-      EXPECTED_REPLY_BYTES,
-      client.wait === undefined,
-      () => send(signal),
-      ({ length }) => length,
-    );
   // If a watched key has changed, the reply is null.
   const mayOpenReply = program instanceof Uint8Array || program.watched.length === 0;
   const encodedReply = await client.inTurn(() =>
     mayBeAbandoned ? connection.whileWanted(claimAndSend, mayOpenReply) : claimAndSend(),
   );
-  if (isTooLargeResult(encodedReply))
-    throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
   const { flushed, result } = splitFlushed(encodedReply);
   if (flushed.length > 0) await client.node.service.finishFlush(client.authContext, flushed);
   return result;
+}
+
+/** The part of `sendStaged` that follows the turn and the claim for the reply. */
+export async function sendClaimed(
+  client: RedisClient,
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  program: Uint8Array | CommandList,
+  readsOnly: boolean,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  signal?.throwIfAborted();
+  await client.node.service.untilCaughtUp();
+  const staged = await inSlices(checkAndEncode(client, keys, program));
+  const encodedReply = await sendProgram(ask, keys.slice(0, 1), {
+    program: staged,
+    readsOnly,
+    namedKeys: keys,
+    signal,
+  });
+  if (isTooLargeResult(encodedReply))
+    throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
+  return encodedReply;
 }
 
 function scopeOf({ node: { service, owners }, authContext, scannedAtMs }: RedisClient): Uint8Array | undefined {

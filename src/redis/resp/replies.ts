@@ -99,6 +99,11 @@ function errorTextStart(bytes: Uint8Array): string {
   return Buffer.from(bytes.subarray(1, 1 + MAX_PREFIX_BYTES)).toString('latin1');
 }
 
+/** Returns the text of an encoded error. */
+export function errorText(bytes: Uint8Array): string {
+  return Buffer.from(bytes.subarray(1, -'\r\n'.length)).toString();
+}
+
 export type PinnedReply = Extract<Reply, { readonly type: 'pinned' }>;
 
 export function isPinned(reply: Reply): reply is PinnedReply {

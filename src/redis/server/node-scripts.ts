@@ -5,6 +5,7 @@ import { COMMANDS } from '../commands/command-table.js';
 import { TYPE_PROBE } from '../commands/keys/key-commands.js';
 import { COUNT_ALL, IN_DATABASE_COMMAND } from '../commands/keys/keyspace-commands.js';
 import { SWAP_KEYS } from '../commands/keys/swap-keys.js';
+import { DESCRIBE_VALUES } from '../exec/describe-values.js';
 import { NO_TOUCH } from '../exec/untouched-read.js';
 import { ScriptTexts } from '../program/script-texts.js';
 import { PlainScripts } from '../scripts/plain-scripts.js';
@@ -14,7 +15,7 @@ import { ScriptRunner } from '../scripts/script-runner.js';
 /** The commands of clients, and those that only nodes send to each other. */
 const ALL_COMMANDS = new Map([
   ...COMMANDS,
-  ...[NO_TOUCH, COUNT_ALL, IN_DATABASE_COMMAND, SWAP_KEYS, TYPE_PROBE].map(
+  ...[NO_TOUCH, COUNT_ALL, IN_DATABASE_COMMAND, SWAP_KEYS, TYPE_PROBE, DESCRIBE_VALUES].map(
     (command) => [command.name, command] as const,
   ),
 ]);

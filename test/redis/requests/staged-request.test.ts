@@ -69,7 +69,6 @@ test.each([
   'RENAME k other',
   'COPY k other',
   'MOVE k 1',
-  'MGET k other',
   'BITOP NOT other k',
   'LPOP l',
   'BLMOVE l other LEFT LEFT 0',

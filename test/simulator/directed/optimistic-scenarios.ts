@@ -1,6 +1,14 @@
-/** Changes keys between the rounds of an optimistic read (I96), and fails a home that has no key of its program. */
+/**
+ * Changes keys between the rounds of an optimistic read (I96) or a gathered one (I220), and fails a home that has no key
+ * of its program.
+ */
+import { toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { Prng } from '../../../src/base/prng.js';
+import { decodeReply } from '../../support/redis-replies.js';
+import { SimRedisClient } from '../redis/redis-client.js';
 import { repliesIn } from '../transaction-clients.js';
+import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, programOf, type Scenario, setOf } from './director.js';
 
 const readAll = (sim: Director): Promise<unknown> => sim.exec(`get ${A}`, `get ${B}`, `get ${C}`);
@@ -28,6 +36,32 @@ async function createAndDelete(sim: Director, beforeConfirm: () => Promise<unkno
   await confirm.release();
   sim.expect('I96: a read returns a state that has existed', await values, [null, null, null]);
 }
+
+/** An MGET has fetched A and B, and fetches C only after `meanwhile`. Every value is too large for its description. */
+function whileGathering(meanwhile: (sim: Director) => Promise<unknown>, expected: string, oneStepKeys = 3): Scenario {
+  const thresholds = { optimisticValueBytes: 1, includedValueBytes: 1, oneStepKeys };
+  const steps = async (sim: Director): Promise<void> => {
+    const { world } = sim;
+    const client = new SimRedisClient(world, new Prng(1), { host: 'reader', timeoutMs: 60_000, node: sim.primary(A) });
+    await sim.exec(`mset ${A} old ${B} old ${C} old`);
+    await sim.pass();
+    let resume: (() => void) | undefined;
+    world.holdRequest = async (_, request) => {
+      if (resume === undefined && request.type === 'get' && toLatin1(request.key) === C)
+        await new Promise<void>((resolve) => (resume = resolve));
+    };
+    const reply = client.ask('MGET', A, B, C);
+    await sim.until('the values are fetched', () => resume !== undefined);
+    await sim.pass();
+    await meanwhile(sim);
+    resume?.();
+    sim.expect('I220: a gathered read is atomic', decodeReply(await reply), [expected, expected, expected]);
+    client.close();
+  };
+  return [{ ...faultFreeEcc(), thresholds }, steps];
+}
+
+const replaceAll = (sim: Director): Promise<unknown> => sim.exec(`mset ${A} new ${B} new ${C} new`);
 
 export const OPTIMISTIC_SCENARIOS: Record<string, Scenario> = {
   'an undisturbed read takes two messages per other node': async (sim) => {
@@ -72,6 +106,10 @@ export const OPTIMISTIC_SCENARIOS: Record<string, Scenario> = {
     await sim.write(A);
     await sim.transact([A, B], [], deposed);
   },
+
+  'a transaction is applied while values are gathered': whileGathering(replaceAll, 'new'),
+  'a transaction follows the staged description of values': whileGathering(replaceAll, 'new', 2),
+  'a primary fails while values are gathered': whileGathering((sim) => sim.failOver(C), 'old'),
 
   'the first key fails over while another node coordinates': async (sim) => {
     const prepare = sim.hold(['prepare']);

@@ -305,6 +305,14 @@ export const TRANSACTION_MUTATIONS = [
     put: 'true',
   },
   {
+    name: 'gathered-value-of-any-version',
+    breaks: 'I220: a fetched value has the described version',
+    scenario: 'a transaction is applied while values are gathered',
+    file: 'src/redis/exec/gather-values.ts',
+    find: "outcome.type === 'get' && outcome.version === wanted.version",
+    put: "outcome.type === 'get'",
+  },
+  {
     name: 'transfer-without-notes',
     breaks: 'I43: a transfer has the intents',
     scenario: 'a learner takes over an intent',

@@ -247,7 +247,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   protected async requestLocks(
     part: Part,
     reads: readonly KeyRequest[],
-    staged?: Pick<MessageOf<'lock'>, 'horizonMs' | 'whole'>,
+    staged?: Pick<MessageOf<'lock'>, 'horizonMs' | 'whole' | 'isBlind'>,
   ): Promise<ByteReader> {
     const { id, mode, ageMs, homeKey, isBlind, wallMs } = this.deps;
     const sentAtMs = wallMs();

@@ -96,7 +96,8 @@ export class BatchReads {
     if (batch === undefined) return refuse(pending);
     onBatchProgress(lockset, partition.scheduler.nowMs());
     const response = this.beginGrant(lockset, nowMs);
-    const terms = { nowMs, maxBytes: PREFETCH_BYTES[lockset.mode], horizonMs: message.horizonMs ?? 0 };
+    const maxBytes = message.isBlind === true ? THRESHOLDS.includedValueBytes : PREFETCH_BYTES[lockset.mode];
+    const terms = { nowMs, maxBytes, horizonMs: message.horizonMs ?? 0 };
     let items = 0;
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {

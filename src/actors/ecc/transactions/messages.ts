@@ -19,7 +19,7 @@ import {
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
 export type LockMode = 'mark' | 'read' | 'write';
-const MODES = ['mark', 'read', 'write', 'blind'] as const;
+const MODES = ['mark', 'read', 'write', 'blind', 'blind-read'] as const;
 
 /** Names something that one primary has issued: a lockset, or a log index. Epoch 0 stands for none. */
 export interface Token {
@@ -46,7 +46,7 @@ export type Message = { readonly id: string; readonly token: Token } &
         readonly mode: LockMode;
         readonly ageMs: number;
         readonly homeKey: Uint8Array;
-        /** Whether the programs are not expected to read values. */
+        /** Whether the programs are not expected to read values, or in mode `read` only small ones (I220). */
         readonly isBlind?: boolean;
         /** It is set only for a staged batch. See `copyHorizonMs`. */
         readonly horizonMs?: number;
@@ -152,7 +152,7 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock')
     writer
-      .uint8(MODES.indexOf(message.isBlind === true ? 'blind' : message.mode))
+      .uint8(MODES.indexOf(message.isBlind !== true ? message.mode : message.mode === 'write' ? 'blind' : 'blind-read'))
       .varint(message.ageMs)
       .lengthAndBytes(message.homeKey);
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
@@ -190,8 +190,8 @@ export function decodeMessage(program: Uint8Array): Message {
       type,
       id,
       token,
-      mode: mode === 'blind' ? 'write' : mode,
-      isBlind: mode === 'blind',
+      mode: mode === 'blind' ? 'write' : mode === 'blind-read' ? 'read' : mode,
+      isBlind: mode === 'blind' || mode === 'blind-read',
       ageMs: reader.varint(),
       homeKey: reader.lengthAndBytes(),
       ...(reader.remaining > 0 && { horizonMs: reader.varint() }),

@@ -17,12 +17,12 @@ import { detach } from '../../../base/scheduling/detach.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
 import type { ScriptedTransaction } from '../../../protocol/programs.js';
+import type { FoundValue } from '../../../protocol/requests.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { FetchedKeys } from '../../locked-keys/fetched-keys.js';
 import { type KeySnapshot, readSnapshot, writeSnapshot } from '../../locked-keys/key-snapshots.js';
 import { AttemptQueue } from './attempt-queue.js';
 import { beginResponse, type MessageOf, NO_TOKEN, requestWith } from './messages.js';
-import { PREFETCH_BYTES } from './participation.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
 const TIMEOUT_MS = 1_000;
@@ -157,20 +157,23 @@ export class OptimisticReads {
       'confirm',
       others.filter(([, reads]) => reads.some(isStamped)),
     );
-    const results: (readonly [Program, Uint8Array])[] = [];
+    const results: (readonly [Program, () => Uint8Array])[] = [];
     const runAll = async (): Promise<void> => {
       for (const program of programs) {
         if (!scheduler.work.hasTime()) await this.nextTurn(program);
-        const result = program.reads.every(isStamped) ? this.run(program) : undefined;
+        const result = program.reads.every(isStamped) ? this.resultOf(program) : undefined;
         if (result === undefined) fallBack(program.pending);
         else results.push([program, result]);
       }
     };
     await Promise.all([confirmed, runAll()]);
-    for (const [{ pending, reads }, encodedReply] of results) {
+    for (const [program, result] of results) {
+      const { pending, reads } = program;
+      if (!scheduler.work.hasTime()) await this.nextTurn(program);
+      if (pending.settled) continue;
       if (reads.every(isStamped)) {
         metrics.counter('transactions', { kind: 'read' }).add();
-        pending.done({ type: 'transaction', replies: [], encodedReply });
+        pending.done({ type: 'transaction', replies: [], encodedReply: result() });
       } else fallBack(pending);
     }
   }
@@ -230,7 +233,7 @@ export class OptimisticReads {
       readers.add(reader);
       const stamp = reader.tryStamp(read.key);
       if (stamp === undefined || round === 'confirm') return stamp;
-      const snapshot = reader.trySnapshot(read.key, bytes < MAX_RESPONSE_BYTES ? PREFETCH_BYTES.read : 0);
+      const snapshot = reader.trySnapshot(read.key, bytes < MAX_RESPONSE_BYTES ? THRESHOLDS.optimisticValueBytes : 0);
       read.snapshot = snapshot ?? undefined;
       bytes += snapshot?.content.length ?? 0;
       return snapshot === undefined ? undefined : stamp;
@@ -238,17 +241,16 @@ export class OptimisticReads {
     return [...readers].every(({ hasLease }) => hasLease) ? stamps : [];
   }
 
+  /** Works like `run`. An MGET may keep its snapshots (I220), so it gets them only once they are confirmed. */
+  private resultOf(program: Program): (() => Uint8Array) | undefined {
+    const { script } = program.request;
+    if (script.replyToValues !== undefined) return () => script.replyToValues!(program.reads.map(foundValueOf));
+    const encodedReply = this.run(program);
+    return encodedReply && (() => encodedReply);
+  }
+
   /** Returns undefined if the program needs more than its snapshots, or than one step. */
   private run({ request: { script, requests }, reads }: Program): Uint8Array | undefined {
-    if (script.replyToValues !== undefined) {
-      if (reads.some(({ snapshot }) => snapshot?.isWhole === false && snapshot.of === undefined)) return undefined;
-      const values = reads.map(({ snapshot }) =>
-        snapshot && (snapshot.of ?? snapshot.as) === undefined ? snapshot.content : null,
-      );
-      const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
-      const hits = reads.reduce((sum, { snapshot }) => sum + (snapshot === undefined ? 0 : 1), 0);
-      return bytes > LIMITS.maxTransactionBytes ? undefined : script.replyToValues(values, hits);
-    }
     const { engine, wallMs } = this.deps;
     const keys = new FetchedKeys();
     for (const { key, snapshot } of reads) keys.onFound(key, snapshot);
@@ -269,6 +271,12 @@ export class OptimisticReads {
 
 function unread(key: Uint8Array): KeyRead {
   return { key, stamp: undefined, snapshot: undefined };
+}
+
+function foundValueOf({ snapshot }: KeyRead): FoundValue {
+  if (snapshot === undefined) return 'missing';
+  const { of, as, version, valueBytes: bytes, isWhole, content } = snapshot;
+  return (of ?? as) === undefined ? { version, bytes, content: isWhole ? content : undefined } : 'other-type';
 }
 
 function isStamped({ stamp }: KeyRead): boolean {

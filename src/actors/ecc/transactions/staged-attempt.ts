@@ -20,7 +20,7 @@ import type { KvReply, ReadReply } from '../../../protocol/replies.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import type { GetRequest, KeyRequest } from '../../../protocol/requests.js';
 import type { ScriptReply } from '../../../core/store/scripts.js';
-import type { ScriptedTransaction } from '../../../protocol/programs.js';
+import { DESCRIBE_COMMAND, type ScriptedTransaction } from '../../../protocol/programs.js';
 import type { SegmentStore } from '../../../core/store/segments/segment-store.js';
 import { CompressedSize } from '../../../core/store/staged/compressed-size.js';
 import { type BatchPlan, type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
@@ -66,6 +66,8 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   private readonly plans = new Map<Part, BatchPlan>();
   private readonly homeNumber = this.numberOf(this.deps.homeKey);
   private mayUseReserve = false;
+  /** Whether the program describes values, which would be fetched twice if the lock replies included them. */
+  private isDescribing = false;
   readonly slots = this.deps.routes.slots;
 
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
@@ -74,10 +76,12 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     // Contenders queue at the home partition, and its lockset lets local keys be locked without messages.
     await this.requestLocks(this.home, [{ type: 'inspect', key: homeKey }]);
     const { keys: declared, program } = await inSlices(splitStagedProgram(request.script.program), this);
+    const script = { ...request.script, program };
+    this.isDescribing = this.deps.mode === 'read' && this.deps.engine.commandOf(script) === DESCRIBE_COMMAND;
     const outcome = await runStaged({
       ...this.deps,
       source: this,
-      script: { ...request.script, program },
+      script,
       declared,
     });
     this.mayUseReserve = outcome.mayUseReserve === true;
@@ -215,7 +219,8 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   ): Promise<ByteReader> {
     for (; ; await super.pause()) {
       try {
-        return await super.requestLocks(part, reads, { horizonMs: this.deps.horizonMs, ...staged });
+        const terms = { horizonMs: this.deps.horizonMs, isBlind: this.isDescribing, ...staged };
+        return await super.requestLocks(part, reads, terms);
       } catch (error) {
         if (!(error instanceof DcacheError && error.code === 'KEY_LOCKED')) throw error;
       }

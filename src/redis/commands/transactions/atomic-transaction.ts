@@ -1,9 +1,11 @@
 /** Sends the commands of a transaction that use keys as one atomic unit, and runs the others after it. */
+import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureText, PIPELINE_HINT } from '../../definition/error-replies.js';
@@ -12,9 +14,10 @@ import { executeAtomically } from '../../exec/atomic-program.js';
 import { hasDatabaseLocks, inDatabaseWords } from '../../exec/keyspace-program.js';
 import { firstTier, type Tier } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
-import { textOf, type WatchedKey } from '../../program/program.js';
+import { ValuesProgram } from '../../exec/values-program.js';
+import { decodeReplies, textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
-import { isTooLarge } from '../../requests/program-request.js';
+import { isTooLarge, tryOneStep } from '../../requests/program-request.js';
 import { argumentBytes, estimateElements, exceeds } from '../../requests/unit-size.js';
 import { errorReply, type Reply } from '../../resp/replies.js';
 import { NEEDS_UPGRADE } from '../../spec/database-view.js';
@@ -117,6 +120,10 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
+  const values = prefix.length === 0 ? asValues(client, unit) : undefined;
+  const found = values && (await tryOneStep(ask, keys, values));
+  const gathered = found === undefined ? await values?.gather(client, ask) : undefined;
+  if (gathered !== undefined) return gathered;
   const commands = withGuard(sent, await inSlices(mapPaced(sent, wordsOf)));
   const list = {
     watched,
@@ -124,14 +131,27 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
     protocol: client.protocol,
     readsOnly,
     precedesEffects,
-    tier,
+    tier: values === undefined ? tier : 'staged',
   };
-  const replies = await executeAtomically(client, ask, keys, list);
+  const replies = found === undefined ? await executeAtomically(client, ask, keys, list) : decodeReplies(found);
+  assert(replies !== 'tooLarge', 'a program that is too large has no result');
   if (typeof replies === 'string') return replies;
   if ('refused' in replies) return { refusal: { type: 'encoded', bytes: replies.refused } };
   return inSlices(
     mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'encoded', bytes })),
   );
+}
+
+/** Returns the program of a unit that only gets strings, which costs no more than an MGET however large they are. */
+function asValues(
+  { protocol }: RedisClient,
+  { sent, watched, keys, precedesEffects, tier }: Unit,
+): ValuesProgram | undefined {
+  const readsStrings = ({ queued: { command, args } }: Step): boolean =>
+    (command.name === 'get' || command.name === 'mget') && args.every(isStorableKey);
+  if (tier === 'staged' || watched.length > 0 || precedesEffects || !sent.every(readsStrings)) return undefined;
+  const commands = sent.map(({ queued: { command, args } }) => [Buffer.from(command.name), ...args]);
+  return new ValuesProgram({ watched, commands, protocol }, keys, argumentBytes(keys));
 }
 
 type CommandWords = readonly (readonly Uint8Array[])[];
