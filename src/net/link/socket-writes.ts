@@ -5,6 +5,7 @@
  */
 import { writeSync, writevSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 
 interface SocketInternals extends Socket {
   readonly encrypted?: boolean;
@@ -30,5 +31,20 @@ export function tryWrite(
   } catch {
     // The stream waits if the kernel's buffer is full, and reports a broken connection.
     return 0;
+  }
+}
+
+/**
+ * Destroys the socket if its peer has reset it. While a socket is not read, only a write reports that. This one is empty,
+ * and bypasses TLS, which would drop its error.
+ */
+export function destroyIfReset(socket: SocketInternals): void {
+  const fd = socket._handle?.fd ?? -1;
+  if (fd < 0 || !socket.writable) return;
+  try {
+    writeSync(fd, EMPTY_BYTES);
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && (error.code === 'EPIPE' || error.code === 'ECONNRESET'))
+      socket.destroy(error);
   }
 }

@@ -4,11 +4,11 @@
  */
 import type { Socket } from 'node:net';
 import type { AwaitedClient } from '../../service/working-memory.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
+import { destroyIfReset } from '../../net/link/socket-writes.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { ReplyTurns } from '../client/reply-turns.js';
 import { isUnansweredWrite } from '../client/running-writes.js';
@@ -166,8 +166,7 @@ export class ConnectionOutput {
       this.opening = openingOf(next.command?.name ?? '', next.protocol);
       if (this.opening !== undefined) socket.write(this.opening);
     }
-    // While the socket is not read, only a write reports a reset.
-    socket.write(EMPTY_BYTES);
+    destroyIfReset(socket);
   }
 
   /** @param batch The batch that has a new reply. */

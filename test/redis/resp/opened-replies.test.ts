@@ -1,8 +1,11 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { type Opening, openingOf, writeOpenedReply } from '../../../src/redis/resp/opened-replies.js';
 import { errorReply, type Reply } from '../../../src/redis/resp/replies.js';
 import { ReplyBuffer } from '../../../src/redis/resp/reply-buffer.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { pipeline } from '../../support/redis-replies.js';
+import { EmptyCache } from '../scripts/empty-cache.js';
 
 const encoded = (text: string): Reply => ({ type: 'encoded', bytes: Buffer.from(text) });
 
@@ -22,8 +25,28 @@ test.each<[Opening, Reply, string]>([
   expect(opening + Buffer.concat(parts).toString()).toBe(expected);
 });
 
-test('only reads that never block have an opening', () => {
-  const opened = [...COMMANDS.values()].filter(({ name }) => openingOf(name, 2) !== undefined);
-  const others = opened.filter(({ flags }) => !flags.includes('readonly') || flags.includes('blocking'));
-  expect([opened.length, others.map(({ name }) => name)]).toEqual([32, ['exec']]);
+const READS = `KEYS *; SORT_RO l; MGET k k; JSON.MGET k $; HMGET h f; HKEYS h; HVALS h; HGETALL h; LRANGE l 0 -1
+  SMISMEMBER s m; SMEMBERS s; SUNION s; SINTER s; SDIFF s; XRANGE x - +; XREVRANGE x + -; ZMSCORE z m
+  ZRANGE z 0 -1 WITHSCORES; ZREVRANGE z 0 -1; ZRANGEBYSCORE z 0 inf; ZREVRANGEBYSCORE z inf 0; ZRANGEBYLEX z - +
+  ZREVRANGEBYLEX z + -; ZUNION 1 z; ZINTER 1 z WITHSCORES; ZDIFF 1 z; GEOPOS z m; GEOHASH z m
+  GEOSEARCH z FROMLONLAT 1 1 BYRADIUS 1 km; GEORADIUS_RO z 1 1 1 km; GEORADIUSBYMEMBER_RO z m 1 km; EXEC`
+  .split(/; |\n +/)
+  .map((line) => line.split(' '));
+
+test.each([2, 3] as const)('in RESP%d, each reply begins with the opening of its command', async (protocol) => {
+  const cache = new EmptyCache();
+  const port = await FakeRedisPort.open((request) => Promise.resolve(cache.answer(request)));
+  onTestFinished(() => port.close());
+  const client = await port.connect();
+  await client.ask('HELLO', `${protocol}`);
+  const untested = new Set([...COMMANDS.keys()].filter((name) => openingOf(name, protocol) !== undefined));
+  for (const writes of ['PING', 'SET k v; RPUSH l 1; HSET h f v; SADD s m; XADD x * f v; GEOADD z 1 1 m']) {
+    await pipeline(client, writes.split('; '));
+    for (const [name = '', ...args] of READS) {
+      if (name === 'EXEC') await client.ask('MULTI');
+      expect((await client.ask(name, ...args))[0], name).toBe(openingOf(name.toLowerCase(), protocol));
+      untested.delete(name.toLowerCase());
+    }
+  }
+  expect([...untested]).toEqual([]);
 });
