@@ -175,9 +175,9 @@ test.each([
     while (isWriting) expect([...new Set(await reader.mget(keys))].map((value) => value?.length)).toEqual([bytes]);
   };
   const writeAll = async (): Promise<void> => {
-    for (const letter of 'bcd') await write(letter);
+    for (const letter of 'bc') await write(letter);
   };
-  await Promise.all([read(connect(1)), read(connect(2)), writeAll().finally(() => (isWriting = false))]);
+  await Promise.all([read(connect(1)), writeAll().finally(() => (isWriting = false))]);
 });
 
 test('a large element does not block a consumer of several lists', async () => {

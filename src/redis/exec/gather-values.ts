@@ -8,7 +8,7 @@ import { fromLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { groupsOf } from '../../base/groups.js';
 import { LIMITS } from '../../base/limits.js';
-import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
 import { releaseReply } from '../../protocol/replies.js';
@@ -31,8 +31,9 @@ import { firstTier } from './plan-route.js';
 
 export type Value = 'missing' | 'other-type' | Uint8Array | PinnedReply;
 
-/** Values that change in each of these rounds are left to a staged batch, which locks them. */
+/** After this many rounds, or this many times its bytes, a read leaves its changing values to a staged batch. */
 const MAX_ROUNDS = 4;
+const MAX_FETCHED_SHARE = 2;
 /** The bytes that are fetched together, which take a few milliseconds to copy. */
 const GROUP_BYTES = 4 * 1024 * 1024;
 /** What a read may hold beyond its claim: as much as a connection's unread replies and a small one (I68 h). */
@@ -112,17 +113,22 @@ class Gathering {
   }
 
   private async fetchAll(claimedBytes: number, signal: AbortSignal): Promise<boolean> {
-    for (let round = 1; ; round++) {
-      const lacking = (await inSlices(filterPaced(this.entries, isLacking))) as Wanted[];
+    for (let round = 1, fetchedBytes = 0; ; round++) {
+      const lacking: Wanted[] = [];
+      await inSlices(
+        forEachPaced(this.entries, (entry) => typeof entry === 'object' && isLacking(entry) && lacking.push(entry)),
+      );
       let isComplete = true;
       for (const group of groupsOf(lacking, THRESHOLDS.gatheredKeys, GROUP_BYTES, ({ bytes }) => bytes)) {
         await yieldIfDue();
         signal.throwIfAborted();
         await this.fetchGroup(group);
+        for (const { bytes } of group) fetchedBytes += bytes;
         isComplete &&= !group.some(isLacking);
       }
       if (isComplete) return true;
-      if (round === MAX_ROUNDS || !(await this.describe(signal))) return false;
+      if (round === MAX_ROUNDS || fetchedBytes >= MAX_FETCHED_SHARE * claimedBytes) return false;
+      if (!(await this.describe(signal))) return false;
       if (this.sizes.all > claimedBytes + UNCLAIMED_BYTES) return false;
     }
   }
@@ -218,8 +224,8 @@ class Gathering {
   }
 }
 
-function isLacking(entry: Entry): boolean {
-  return typeof entry === 'object' && entry.value === undefined;
+function isLacking({ value }: Wanted): boolean {
+  return value === undefined;
 }
 
 function dropValue(entry: Entry): void {

@@ -5,6 +5,7 @@ import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { LARGE_COMMAND } from '../../base/scheduling/slices.js';
 import type { Script } from '../../protocol/requests.js';
 import { STAGED_TAG } from '../../protocol/staged-program.js';
+import { splitClientScope } from './client-scope.js';
 import { isCommandList, LazyProgram, textOf } from './program.js';
 import { type BatchedProgram, decodeBatch, LazyBatch } from './program-batch.js';
 
@@ -17,8 +18,9 @@ export function programName(script: Script, known: ReadonlyMap<string, unknown>)
       const { decoded } = first;
       return 'commands' in decoded ? nameOf(decoded.commands[0]?.[0]) : 'eval';
     }
-    const program = withoutStagedKeys(first.program);
-    if (program === undefined) return LARGE_COMMAND;
+    const scoped = withoutStagedKeys(first.program);
+    if (scoped === undefined) return LARGE_COMMAND;
+    const { program } = splitClientScope(scoped);
     return isCommandList(program) ? nameOf(onlyCommandOf(program)) : 'eval';
   } catch (error) {
     if (error instanceof MalformedBytes) return 'eval'; // Its execution reports the error.

@@ -2,9 +2,11 @@
  * Changes keys between the rounds of an optimistic read (I96) or a gathered one (I220), and fails a home that has no key
  * of its program.
  */
+import { decodeMessage } from '../../../src/actors/ecc/transactions/messages.js';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import { isMessage, isScripted } from '../../../src/protocol/programs.js';
 import { decodeReply } from '../../support/redis-replies.js';
 import { SimRedisClient } from '../redis/redis-client.js';
 import { repliesIn } from '../transaction-clients.js';
@@ -46,13 +48,18 @@ function whileGathering(meanwhile: (sim: Director) => Promise<unknown>, expected
     await sim.exec(`mset ${A} old ${B} old ${C} old`);
     await sim.pass();
     let resume: (() => void) | undefined;
+    let prefetchingLocks = 0;
     world.holdRequest = async (_, request) => {
+      const message = isScripted(request) && isMessage(request) ? decodeMessage(request.script.program) : undefined;
+      if (resume === undefined && message?.type === 'lock' && message.isBlind !== true && toLatin1(request.key) !== A)
+        prefetchingLocks++;
       if (resume === undefined && request.type === 'get' && toLatin1(request.key) === C)
         await new Promise<void>((resolve) => (resume = resolve));
     };
     const reply = client.ask('MGET', A, B, C);
     await sim.until('the values are fetched', () => resume !== undefined);
     await sim.pass();
+    sim.expect('I220 a: no lock brings the values along', prefetchingLocks, 0);
     await meanwhile(sim);
     resume?.();
     sim.expect('I220: a gathered read is atomic', decodeReply(await reply), [expected, expected, expected]);

@@ -32,6 +32,8 @@ const BACKOFF_MS = 2_000;
 const MAX_BATCH_BYTES = 64 * 1024;
 /** A response of this size includes no further values. */
 const MAX_RESPONSE_BYTES = 0.75 * LIMITS.maxTransactionBytes;
+/** The usual size of a stamp and a snapshot without its content. */
+const ENTRY_BYTES = 32;
 
 /** It differs after any change to its key. No two primaries have the same partition and epoch. */
 export interface Stamp {
@@ -122,6 +124,8 @@ export class OptimisticReads {
     const reads = keys.map(unread);
     const stamps = this.readLocally(type, reads);
     const response = beginResponse('yes').varint(Math.floor(this.deps.wallMs()));
+    // Growing step by step would copy the values several times.
+    if (type === 'read') response.reserve(reads.reduce((sum, { snapshot }) => sum + snapshotBytes(snapshot), 0));
     reads.forEach(({ snapshot }, i) => {
       const stamp = stamps[i];
       if (stamp === undefined) return void response.uint8(0);
@@ -271,6 +275,10 @@ export class OptimisticReads {
 
 function unread(key: Uint8Array): KeyRead {
   return { key, stamp: undefined, snapshot: undefined };
+}
+
+function snapshotBytes(snapshot: KeySnapshot | undefined): number {
+  return ENTRY_BYTES + (snapshot?.content.length ?? 0);
 }
 
 function foundValueOf({ snapshot }: KeyRead): FoundValue {
