@@ -157,21 +157,20 @@ class Gathering {
     }
   }
 
-  private fetch({ key, version, bytes }: Wanted): Outcome | Promise<Outcome> {
+  private fetch({ key, version, bytes }: Wanted): Promise<Outcome> {
     const { node, authContext } = this.client;
     const send = (request: GetRequest): Promise<Outcome> => this.ask(request).catch(asDcacheError);
     const claimed: GetRequest = { type: 'get', key, pin: true, ifLarge: 'claimed' };
     // A small value may have been replaced by a large one, for which there is no claim.
     const request: GetRequest =
       bytes > LIMITS.largeValueBytes ? claimed : { type: 'get', key, pin: true, ifLarge: 'describe' };
-    return (
-      node.service.tryFastRead(authContext, request, false) ??
-      // A congested link describes small values too.
-      send(request).then((outcome) =>
-        !(outcome instanceof DcacheError) && outcome.type === 'inspect' && outcome.version === version
-          ? send(claimed)
-          : outcome,
-      )
+    const known = node.service.tryFastRead(authContext, request, false);
+    if (known !== undefined) return Promise.resolve(known);
+    // A congested link describes small values too.
+    return send(request).then((outcome) =>
+      !(outcome instanceof DcacheError) && outcome.type === 'inspect' && outcome.version === version
+        ? send(claimed)
+        : outcome,
     );
   }
 

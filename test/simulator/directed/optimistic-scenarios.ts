@@ -50,9 +50,9 @@ function whileGathering(meanwhile: (sim: Director) => Promise<unknown>, expected
     let resume: (() => void) | undefined;
     let prefetchingLocks = 0;
     world.holdRequest = async (_, request) => {
-      const message = isScripted(request) && isMessage(request) ? decodeMessage(request.script.program) : undefined;
-      if (resume === undefined && message?.type === 'lock' && message.isBlind !== true && toLatin1(request.key) !== A)
-        prefetchingLocks++;
+      const isRemote = isScripted(request) && isMessage(request) && toLatin1(request.key) !== A;
+      const message = isRemote ? decodeMessage(request.script.program) : undefined;
+      if (resume === undefined && message?.type === 'lock' && message.isBlind !== true) prefetchingLocks++;
       if (resume === undefined && request.type === 'get' && toLatin1(request.key) === C)
         await new Promise<void>((resolve) => (resume = resolve));
     };
