@@ -226,7 +226,7 @@ export class Evictor {
         spared.skipped = undefined;
         continue;
       }
-      if (this.offset === 0 && keptInPlace < MAX_SKIPPED && this.tryKeepInPlace(segment)) {
+      if (this.offset === 0 && keptInPlace < maxSkipped && this.tryKeepInPlace(segment)) {
         keptInPlace++;
         continue;
       }

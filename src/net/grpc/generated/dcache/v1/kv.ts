@@ -4707,7 +4707,7 @@ export const KvDefinition = {
     /**
      * Streams batches of requests and replies, both in any order. The client library and the forwarding between nodes use
      * it. Values above 1 MiB travel in pieces between the batches, so that they do not block other requests. A unary
-     * request or reply carries its entire value, up to the message limit of 65 MiB.
+     * request or reply carries its entire value, up to 64 MiB.
      *
      * A session promises no order among its unanswered requests, even for one key. To order two requests, send the second
      * after the reply to the first, or send both in a transaction.
