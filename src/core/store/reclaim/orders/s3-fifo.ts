@@ -12,7 +12,8 @@
  *   protected      evicted               moves to a protected segment, is renewed, and pays one use
  *
  * A key that returns while the ghost queue remembers it starts with uses (key-use.ts). The other records of a large value
- * follow its first one, and a segment that holds nothing else changes its queue or age in place. Ranks follow from the logged commands, so all members agree on which partition is coldest.
+ * follow its first one, and a segment that holds nothing else changes its queue or age in place. Ranks follow from
+ * the logged commands and from reports of such changes, so all members agree on which partition is coldest.
  *
  * Replicas in raft mode decide by this order, so it is part of the log format.
  */
