@@ -42,8 +42,8 @@ export const RESHAPE_MEMORY_SCENARIOS: Record<string, Scenario> = {
   'a full cache is reshaped': [
     limited('lru'),
     async (sim) => {
-      for (let i = 0; count(sim, 'values evicted') === 0; i++)
-        await Promise.all(Array.from({ length: 10 }, (_, j) => sim.ask(sim.leader, setOf(`${i}:${j}`, VALUE))));
+      // A burst would borrow slack (I213), for which the node would still evict when the reshape begins.
+      for (let i = 0; count(sim, 'values evicted') === 0; i++) await sim.ask(sim.leader, setOf(`${i}`, VALUE));
       await sim.pass(500);
       const evicted = count(sim, 'values evicted');
       // A group must be small to fit into the slack of so little memory.

@@ -427,6 +427,8 @@ export class NodeMemory extends HeldMemory {
    */
   get lendsSlack(): boolean {
     if (!this.features.lentSlack || !this.mayEvict || this.isDescending) return false;
+    // I59: a reshape borrows the same slack.
+    if (this.duplicateBytes !== undefined) return false;
     const { spareBytes } = this;
     // Smaller writes would otherwise take what is being freed for a large one, or for a resync.
     return this.demandBytes <= spareBytes && this.missingBytes <= spareBytes;
@@ -507,9 +509,9 @@ export class NodeMemory extends HeldMemory {
 
   /** Returns what is granted beyond a request, so that the next large values need no round trip of their own. */
   private aheadBytes(requestedBytes: number): number {
-    return requestedBytes > 0 && this.lendsSlack
-      ? Math.min(VALUES_AHEAD * requestedBytes, this.share.ampleGrantBytes)
-      : 0;
+    // A `volatile` policy may have few keys, which would be evicted for the grants alone.
+    if (requestedBytes === 0 || this.rules.policy !== 'lru' || !this.lendsSlack) return 0;
+    return Math.min(VALUES_AHEAD * requestedBytes, this.share.ampleGrantBytes);
   }
 
   private lessBorrowed(deficitBytes: number): number {

@@ -155,16 +155,18 @@ test('I213: a node that evicts lends half of its slack to growing writes', () =>
   expect([shortOf(0.1, 'ttl').lendsSlack, shortOf(0.1, 'noeviction').lendsSlack]).toEqual([true, false]);
 });
 
-test('I213: a node lends nothing while a larger write waits, or while its peers may not understand it', () => {
-  const [awaited, upgrading] = [shortOf(0.1), shortOf(0.1)];
+test('I213: a node lends nothing while a larger write waits, during a reshape, or while its peers may not understand it', () => {
+  const [awaited, reshaping, upgrading] = [shortOf(0.1), shortOf(0.1), shortOf(0.1)];
+  reshaping.duplicateBytes = () => 0;
   awaited.recordDemand(awaited.slackBytes);
   upgrading.features = featuresOf(MIN_CLUSTER_VERSION);
-  expect([awaited.lendsSlack, upgrading.lendsSlack]).toEqual([false, false]);
+  expect([awaited, reshaping, upgrading].map(({ lendsSlack }) => lendsSlack)).toEqual([false, false, false]);
 });
 
 test('a grant for a large value covers the next ones too, until the second watermark', () => {
   expect(shortOf(0.1).grantableBytes(MIB, 0)).toBeGreaterThan(4 * MIB);
   expect(shortOf(0.6).grantableBytes(2 * MIB, 0)).toBe(2 * MIB);
+  expect(shortOf(0.1, 'ttl').grantableBytes(2 * MIB, 0)).toBe(2 * MIB);
   expect(shortOf(0.1).grantableBytes(1_000, 0)).toBe(Math.floor(shortOf(0.1).usualGrantBytes));
 });
 
