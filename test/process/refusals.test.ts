@@ -74,12 +74,12 @@ scenario('a cluster that serves refuses keys and values that are too large, nami
   );
   await expectFailure(scenario, ['kv', 'get', ''], 2, 'error: the key is empty; a key has 1 to 65536 bytes\n');
 
-  writeFileSync(join(scenario.folder, 'large'), Buffer.alloc(64 * 1024 * 1024 + 1));
+  writeFileSync(join(scenario.folder, 'large'), Buffer.alloc(256 * 1024 * 1024 + 1));
   await expectFailure(
     scenario,
     ['kv', 'set', 'fruit', '--file', 'large'],
     2,
-    'error: the value has 67108865 bytes, at most 67108864 are allowed; split it over several keys\n',
+    'error: the value has 268435457 bytes, at most 268435456 are allowed; split it over several keys\n',
   );
 });
 

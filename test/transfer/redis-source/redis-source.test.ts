@@ -116,9 +116,9 @@ test('sets, sorted sets and lists are read completely, and damaged ones are name
 
 test('a value over the limit is never requested', async () => {
   const redis = await redisWith({ large: { value: 'x'.repeat(5_000) } });
-  redis.answer = (name) => (name === 'STRLEN' ? ':70000000\r\n' : name === 'GET' ? 'hang up' : undefined);
+  redis.answer = (name) => (name === 'STRLEN' ? ':300000000\r\n' : name === 'GET' ? 'hang up' : undefined);
   const { source } = await load(redis);
-  expect(source.leftOut.lines()).toContain('  large: the value has 70000000 bytes, at most 67108864 are allowed');
+  expect(source.leftOut.lines()).toContain('  large: the value has 300000000 bytes, at most 268435456 are allowed');
 });
 
 test('keys that expire or change between two commands cause no errors', async () => {

@@ -505,10 +505,12 @@ export class SegmentStore {
   }
 
   /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-  checkSizes(key: Uint8Array, valueBytes: number, maxBytes = this.maxValueBytes): void {
+  checkSizes(key: Uint8Array, valueBytes: number, mayBeHuge = true): void {
     if (key.length === 0 || key.length > this.maxKeyBytes) {
       throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
     }
+    if (valueBytes <= (this.ownMaxValueBytes ?? LIMITS.maxAssembledBytes)) return;
+    const maxBytes = this.ownMaxValueBytes ?? (mayBeHuge ? this.limiter.maxValueBytes : LIMITS.maxAssembledBytes);
     if (valueBytes > maxBytes) {
       throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${maxBytes}`);
     }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
-import { NEWEST_FORMATS } from '../../../../src/core/store/formats.js';
+import { formatRulesOf } from '../../../../src/core/store/formats.js';
 import {
   decodeWriteBatch,
   encodeWriteBatch,
@@ -62,7 +62,7 @@ test('a pause of maintenance is decoded, with or without one of expiry', () => {
 });
 
 test('rules end with the protection in eighths, from format level 12 on', () => {
-  const rules = { maxBytes: 100, policy: 'lru', ...NEWEST_FORMATS } as const;
+  const rules = { maxBytes: 100, policy: 'lru', ...formatRulesOf(12) } as const;
   const batches = [rules, { ...rules, protectedLifetimes: 1.75 }].map((memoryRules) => ({
     ...headerAt(1),
     memoryRules,

@@ -39,7 +39,7 @@ test.each<[string, KvRequest, string, RegExp]>([
     'a value too large',
     set({ value: new Uint8Array(LIMITS.maxValueBytes + 1) }),
     'VALUE_TOO_LARGE',
-    /67108865 bytes, at most 67108864/,
+    /268435457 bytes, at most 268435456/,
   ],
   [
     'an appended value too large',
