@@ -131,6 +131,12 @@ export class LocalGroup implements GroupPort {
       this.useReports.begin(position, this.otherHoldersOf(position, members), withCounts);
   }
 
+  /** Call it at each tick. See `UseReports.sendChangedAges`. */
+  reportChangedAges(): void {
+    for (let position = 0; position < this.deps.spec.k; position++)
+      this.useReports.sendChangedAges(position, this.otherHoldersOf);
+  }
+
   private readonly otherHoldersOf = (position: number, members = this.group.inSync): readonly NodeId[] => {
     const { k, self } = this.deps.spec;
     const others = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== self.nodeId);
@@ -191,8 +197,6 @@ export class LocalGroup implements GroupPort {
     }
     if (!this.replica.passes.isEmpty) this.passesJob.wake();
     if (this.useReports.isSending) this.useReports.step(nowMs);
-    for (let position = 0; position < this.deps.spec.k; position++)
-      this.useReports.sendChangedAges(position, this.otherHoldersOf);
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
     this.committed = NO_ITEMS;

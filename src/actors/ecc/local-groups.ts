@@ -377,6 +377,7 @@ export class LocalGroups {
   /** Advances work that waits for time or for the lease. Called every few milliseconds. */
   tick(): void {
     const active = [...this.groups.values()].filter(({ isIdle }) => !isIdle);
+    for (const group of active) group.reportChangedAges();
     this.steps.now(active);
     const nowMs = this.deps.scheduler.nowMs();
     for (const group of active) group.maybeMarkIdle(nowMs);
