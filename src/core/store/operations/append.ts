@@ -21,6 +21,7 @@ export const append = {
     if (refusal !== undefined) return refusal;
     const patched = keys.tryPatch(request);
     if (patched !== undefined) return patched;
+    if (valueBytes > LIMITS.maxAssembledBytes) return tooLongToRewrite(valueBytes);
     const value = concatBytes([before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), addition]);
     return { type: 'append', valueBytes, version: keys.put(key, value, before?.expiresAtMs ?? Infinity) };
   },
@@ -46,8 +47,10 @@ export const overwrite = {
     if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
     const patched = offset + patch.length <= LIMITS.maxStringBytes ? keys.tryPatch(request) : undefined;
     if (patched !== undefined) return patched;
-    const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length), keys.segments.maxValueBytes);
+    const newBytes = Math.max(valueBytes, offset + patch.length);
+    const refusal = lengthRefusal(newBytes, keys.segments.maxValueBytes);
     if (refusal !== undefined) return refusal;
+    if (newBytes > LIMITS.maxAssembledBytes) return tooLongToRewrite(newBytes);
     const value = overwritten(before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), offset, patch);
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
     return { type: 'overwrite', valueBytes: value.length, version };
@@ -89,6 +92,12 @@ export function overwritten(before: Uint8Array, offset: number, patch: Uint8Arra
   value.set(before);
   value.set(patch, offset);
   return value;
+}
+
+/** A rewrite is one step, which would block the event loop for seconds and exceed `LIMITS.maxEntriesPerChange`. */
+function tooLongToRewrite(valueBytes: number): Rejection {
+  const problem = `the change would rewrite ${valueBytes} bytes at once, at most ${LIMITS.maxAssembledBytes} are allowed`;
+  return rejected('VALUE_TOO_LARGE', `${problem}: use SET, or changes of up to ${LIMITS.largeValueBytes} bytes`);
 }
 
 /** Returns the refusal for a write that produces a value of `valueBytes`, or undefined if that size is allowed. */

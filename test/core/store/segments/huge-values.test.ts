@@ -51,6 +51,18 @@ test('patches and appends around the larger pages change what they would in a bu
   expect(reply.type === 'get' && model.subarray(0, length).equals(reply.value!)).toBe(true);
 });
 
+test('a change that would write more than 64 MiB in one step is refused, and changes nothing', () => {
+  const cache = new EmptyCache();
+  const value = new Uint8Array(LIMITS.maxAssembledBytes);
+  cache.answer(setOf(Uint8Array.of(7)));
+  for (const write of [
+    { type: 'append', key, value },
+    { type: 'overwrite', key, offset: 1, value },
+  ] as const)
+    expect(JSON.stringify(cache.answer(write))).toMatch(/VALUE_TOO_LARGE.*use SET/);
+  expect(cache.answer({ type: 'inspect', key })).toMatchObject({ valueBytes: 1 });
+});
+
 test('a cluster that still has nodes of the last release refuses them, and before a batch is staged', () => {
   const store = new SegmentKvStore();
   store.setMemoryRules({ ...NO_LIMIT, ...formatRulesFor(featuresOf(MIN_CLUSTER_VERSION)) });
