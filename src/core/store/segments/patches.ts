@@ -129,7 +129,7 @@ interface PatchPlan extends FragmentChanges, PatchPrice {
  */
 export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
   const { key } = patch;
-  store.checkSizes(key, checkedBytesOf(store, patch), false);
+  store.checkSizes(key, checkedBytesOf(store, patch), maxGrowthOf(store));
   for (;;) {
     if (patch.removedBytes !== undefined && versionOf(store, key) === undefined) return 0;
     const plan = planPatch(store, patch, store.values.compression);

@@ -505,12 +505,13 @@ export class SegmentStore {
   }
 
   /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-  checkSizes(key: Uint8Array, valueBytes: number, mayBeHuge = true): void {
+  checkSizes(key: Uint8Array, valueBytes: number, limitBytes?: number): void {
     if (key.length === 0 || key.length > this.maxKeyBytes) {
       throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
     }
+    // No limit is lower than this, so ordinary writes need not look theirs up.
     if (valueBytes <= (this.ownMaxValueBytes ?? LIMITS.maxAssembledBytes)) return;
-    const maxBytes = this.ownMaxValueBytes ?? (mayBeHuge ? this.limiter.maxValueBytes : LIMITS.maxAssembledBytes);
+    const maxBytes = limitBytes ?? this.maxValueBytes;
     if (valueBytes > maxBytes) {
       throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${maxBytes}`);
     }
