@@ -128,7 +128,7 @@ export interface Script {
   replyToValues?(found: FoundValue[]): Uint8Array;
   /** The keys as the client has named them, if `requests` omits some or their repetitions. It is never encoded. */
   readonly namedKeys?: readonly Uint8Array[];
-  /** Aborts once nobody waits for the result of a staged program that only reads (I68 j). It is never encoded. */
+  /** Aborts once the client has abandoned a staged program that only reads (I68 j). It is never encoded. */
   readonly signal?: AbortSignal | undefined;
 }
 

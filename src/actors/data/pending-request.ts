@@ -502,7 +502,7 @@ export class PendingRequests implements RequestSet {
       this.oldestAnswered = 0;
       for (const pending of this.open.all.filter(({ deadlineMs }) => deadlineMs <= nowMs)) this.maybeExpire(pending);
       for (const pending of this.open.all.filter(({ request }) => signalOf(request)?.aborted === true))
-        pending.failed(new DcacheError('CANCELLED', 'nobody waits for the reply any more'));
+        pending.failed(new DcacheError('CANCELLED', 'the client has closed its connection or cancelled the request'));
       if (this.open.size > 0 && !this.sweeping) this.sweepLater();
     });
   }

@@ -87,7 +87,7 @@ test('no request stays beyond its deadline', async () => {
   expect(long.outcome).toBe(TOO_LATE);
 });
 
-test('a program ends once nobody waits for its result', async () => {
+test('a program ends once its client has abandoned it', async () => {
   const controller = new AbortController();
   const script = { program: Uint8Array.of(0), readsOnly: true, signal: controller.signal };
   const read = watch(accept({ type: 'transaction', key: Uint8Array.of(1), unchanged: [], requests: [], script }));

@@ -6,7 +6,7 @@
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7 | (0(1 byte) | 1(1 byte) pausedSinceMs(varint)) in format 8
- *   rules   := 0(1 byte) | (1..13)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte) steps
+ *   rules   := 0(1 byte) | (1..14)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte) steps
  *   steps   := protectedLifetimes / LIFETIME_STEP(1 byte) if the rules include `adaptsProtection`
  *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *

@@ -62,8 +62,8 @@ export class Protection {
 
   /**
    * Returns whether a key that has missed its first read should count as new if it is written again. Readmitted keys that
-   * nobody reads would keep probation too short for all others, which would then be readmitted too. Denials are limited,
-   * because only readmission gives hits to a loop over more keys than fit.
+   * are never read would keep probation too short for all others, which would then be readmitted too. Denials are
+   * limited, because only readmission gives hits to a loop over more keys than fit.
    */
   tryDenyReadmission(keys: number): boolean {
     if (this.lifetimes > MAX_DENYING_LIFETIMES || this.denialShare < 1 / keys) return false;
