@@ -2,7 +2,7 @@
  * Estimates how much of a group's parity its primaries can free by cleaning and compaction (docs/internals/storage.md).
  * A parity holder has every partition's segment table, so the estimate needs no messages. The module is pure.
  */
-import { COMPACTED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
+import { COMPACTED_GAP_SHARE, DISCARDED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
 import type { EvictionPolicy } from '../store/reclaim/eviction-policy.js';
 import type { SegmentTable } from '../store/segments/segment-table.js';
 
@@ -11,7 +11,7 @@ const UNCERTAIN_STRIPES = 2;
 /** The number of segments of the largest size that are visited. The table's totals stand for the others. */
 const VISITED_LARGEST = 16;
 
-/** Under `lru` the gaps of evicted stripes are left to writes. A primary may leave more, which costs one wait in vain. */
+/** Under `lru` the gaps of evicted stripes are left to writes, so cleaning leaves at least this many. */
 const LRU_GAP_SHARE = 1 / 8;
 
 /** Takes a bounded time for each table. The result errs on the low side. */
@@ -23,7 +23,7 @@ export function cleanableParityBytes(
   // Only primaries know how much is evictable.
   const liveShare = 1 - toleratedDeadShare(policy, 1);
   const gapShare = COMPACTED_GAP_SHARE + (policy === 'lru' ? LRU_GAP_SHARE : COMPACTED_GAP_SHARE);
-  let longestBytes = 0;
+  let [longestBytes, longestSealedBytes, longestCleanedBytes] = [0, 0, 0];
   for (const table of tables) {
     let [sealedBytes, liveBytes, largestBytes] = [0, 0, 0];
     const { layout } = table;
@@ -48,6 +48,11 @@ export function cleanableParityBytes(
     }
     const cleanedBytes = Math.min(sealedBytes, liveBytes / liveShare);
     longestBytes = Math.max(longestBytes, cleanedBytes * (1 + gapShare) + UNCERTAIN_STRIPES * largestBytes);
+    longestSealedBytes = Math.max(longestSealedBytes, sealedBytes);
+    longestCleanedBytes = Math.max(longestCleanedBytes, cleanedBytes);
   }
-  return Math.max(0, parityBytes - longestBytes);
+  // Large values leave many more gaps, which no primary compacts. Writers would wait for that in vain.
+  const keptGapBytes =
+    policy === 'lru' ? Math.min(parityBytes - longestSealedBytes, DISCARDED_GAP_SHARE * longestSealedBytes) : 0;
+  return Math.max(0, parityBytes - Math.max(longestBytes, longestCleanedBytes + keptGapBytes));
 }

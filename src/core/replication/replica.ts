@@ -95,6 +95,8 @@ export interface PartitionMemory {
   onRulesChanged(isLowered: boolean, nowMs: number): void;
   /** Whether a release of memory is still in progress. */
   readonly isReleasing: boolean;
+  /** Whether eviction may continue meanwhile. */
+  readonly mayEvictAhead: boolean;
   /** The bytes that this node will gain when the release completes. */
   readonly releasingBytes: number;
   /** The memory that cleaning was denied for a segment larger than the reserve, or 0. */

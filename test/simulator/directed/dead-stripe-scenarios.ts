@@ -1,5 +1,6 @@
 /** Forces the cases in which expiry, deletes or eviction empty whole stripes (docs/internals/replication.md, I147). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { minLimitOf } from '../scenario/node-parameters.js';
 import { faultFreeEcc, withJournals } from './calm-parameters.js';
@@ -124,6 +125,25 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
       await sim.pass(500);
       sim.expect('I147 c: no shard is dropped for deletes that power loss can undo', parityAt(sim, P).hasShard(1));
       sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'a full cache takes a burst of large values': [
+    FULL_LRU,
+    async (sim) => {
+      const value = FILLER.repeat(3 * KEYS_PER_SEGMENT);
+      const burst = (round: number): Promise<unknown[]> =>
+        Promise.all(
+          KEYS.flatMap((key) =>
+            Array.from({ length: 8 }, (_, i) => sim.ask(sim.primary(key), setOf(`${key}${round}-${i}`, value))),
+          ),
+        );
+      let round = 0;
+      while (primaryAt(sim, 0).store.evictor.evicted < 20) await burst(round++);
+      for (const end = round + 2; round < end; round++)
+        sim.expect('I213: no write is refused', !(await burst(round)).some((reply) => reply instanceof DcacheError));
+      const memories = sim.ecc.incarnations.flatMap(({ memory }) => memory ?? []);
+      await sim.until('eviction restores the slack', () => !memories.some(({ isShort }) => isShort));
     },
   ],
 

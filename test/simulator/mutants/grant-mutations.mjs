@@ -1,4 +1,4 @@
-/** Lists the planted bugs in the return of memory grants (docs/internals/storage.md, I110). */
+/** Lists the planted bugs in memory grants (docs/internals/storage.md, I110 and I213). */
 
 const file = 'src/core/replication/memory/grants.ts';
 
@@ -27,5 +27,13 @@ export const GRANT_MUTATIONS = [
     file,
     find: 'this.limit = Math.min(this.limit, log.costAt(index) + keptBytes);',
     put: '',
+  },
+  {
+    name: 'lent-slack-needs-no-grant',
+    breaks: 'I213 a: grants cover a write that passes a shortage',
+    scenario: 'a full cache takes a burst of large values',
+    file: 'src/actors/ecc/partition/admission.ts',
+    find: 'if (bytes > memory.allowanceBytes) return false;',
+    put: "if (memory.pressure === 'relieving') return true; if (bytes > memory.allowanceBytes) return false;",
   },
 ];

@@ -244,7 +244,7 @@ export class PartitionMaintenance {
       }
       case 'clean-for-members': {
         const { cleaner, reclaim, evictor } = this.primary.store;
-        const gapShare = evictor.evictsStripes ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
+        const gapShare = evictor.waits.areUseful ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
         return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, gapShare)).result;
       }
       case 'evict-for-members':
@@ -260,12 +260,14 @@ export class PartitionMaintenance {
   private relieve(budgetBytes: number, terms: ReclaimOptions): boolean {
     const { primary, clock } = this.deps;
     if (this.deps.hasEnded() || !primary.serving) return false;
-    // The reclaimable memory is not known yet.
-    if (primary.memory.isReleasing || primary.isFull || this.deps.isDraining()) return true;
-    if (this.deps.change(() => primary.store.reclaimStep(clock.timeMs(), budgetBytes, terms)).result) return true;
+    const { memory } = primary;
+    const { isReleasing } = memory;
+    // In these cases, and after any step during a release, the reclaimable memory is not known yet.
+    if ((isReleasing && !memory.mayEvictAhead) || primary.isFull || this.deps.isDraining()) return true;
+    const { result } = this.deps.change(() => primary.store.reclaimStep(clock.timeMs(), budgetBytes, terms));
+    if (result || isReleasing) return true;
     if (terms.onlyCleans === true) return false;
     if (this.remote.relieve(terms.isLastResort === true)) return true;
-    const { memory } = primary;
     if (memory.deniedBytes === 0) return false;
     const nowMs = this.deps.scheduler.nowMs();
     memory.ask(memory.deniedBytes, nowMs);

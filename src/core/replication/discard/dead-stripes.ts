@@ -33,7 +33,11 @@ export function outrunsImage(segments: readonly (Segment | undefined)[], stripes
 
 export function discardShards(deps: DeadStripesDeps, position: number, firstStripe: number): SegmentListing[] {
   const { parity, states, journal } = deps;
-  const stripes = Array.from({ length: DISCARD_STRIPES }, (_, i) => firstStripe + i);
+  const { table } = states[position]!.store;
+  // Most stripes of a range are in use, and this cheap check rules them out.
+  const stripes: number[] = [];
+  for (let stripe = firstStripe; stripe < firstStripe + DISCARD_STRIPES; stripe++)
+    if (table.maybe(stripe)?.liveBytes === 0) stripes.push(stripe);
   const list = (): SegmentListing[] =>
     stripes.flatMap((number) => {
       const checksum = parity.discarded.checksumOf(position, number);

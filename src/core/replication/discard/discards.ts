@@ -164,9 +164,11 @@ export class Discards {
     if (first === undefined) return this.endPass(nowMs);
     const firstStripe = first.number;
     this.nextStripe = firstStripe + DISCARD_STRIPES;
-    const empty = Array.from({ length: DISCARD_STRIPES }, (_, i) => table.maybe(firstStripe + i) ?? [])
-      .flat()
-      .filter(isWanted);
+    const empty: Segment[] = [];
+    for (let stripe = firstStripe; stripe < this.nextStripe; stripe++) {
+      const segment = table.maybe(stripe);
+      if (segment !== undefined && isWanted(segment)) empty.push(segment);
+    }
     // A backup would have to copy the segments that it has yet to send, and fails if they are many (I47 d).
     const free = empty.filter(({ beforeDrop }) => beforeDrop === undefined);
     if (empty.some(({ isCleared, beforeDrop }) => isCleared && beforeDrop !== undefined))

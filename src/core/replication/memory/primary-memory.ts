@@ -35,6 +35,8 @@ const UNUSED_SLACK_MS = 100;
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
 const AMPLE_UNITS = 4;
+/** A node that evicts has releases of at most this many units in flight in one partition. */
+const EVICTION_WINDOW_UNITS = 8;
 /** With more than this fraction of the memory limit in use, memory is not ample. */
 const AMPLE_SHARE = 0.5;
 
@@ -221,6 +223,16 @@ export class PrimaryMemory implements SharedMemory {
     // The bytes of each release stay in every member's log until it is applied.
     if (memory.isLimited && this.hasAmpleAllowance) return releases.bytes >= (memory.unitBytes * AMPLE_UNITS) / 2;
     return !releases.isEmpty || (!this.hasAmpleAllowance && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
+  }
+
+  /**
+   * Whether eviction may continue although `isReleasing` (I213 d). Large writes use up each grant and are always in
+   * flight, so it would otherwise free one segment per round trip at most.
+   */
+  get mayEvictAhead(): boolean {
+    const { releases, memory } = this.deps;
+    if (!memory.isLimited || memory.rules.policy === 'noeviction' || this.addressSpace.isShort) return false;
+    return releases.bytes < EVICTION_WINDOW_UNITS * memory.unitBytes && this.allowanceBytes > 0;
   }
 
   /** The bytes of the segments that this node frees once all members have applied their release. */

@@ -100,7 +100,7 @@ export interface PartitionView {
       readonly coldestAt: number;
       readonly limiter: { readonly isAmple: boolean };
       readonly cleaner: { readonly isOverdue: boolean };
-      readonly reclaim: { readonly minDeadShare: number };
+      readonly reclaim: { readonly keptDeadShare: number };
       readonly partition: { readonly table: Readonly<Record<'writtenBytes' | 'liveBytes' | 'opened', number>> };
     };
     /** See `PrimaryMemory`. */
@@ -313,7 +313,7 @@ function* untilGain<Partition>(
 /** Returns the dead bytes that are worth cleaning, by the threshold that the cleaning itself uses. */
 function cleanableBytes({ primary }: PartitionView): number {
   const { writtenBytes, liveBytes } = primary.store.partition.table;
-  return Math.max(0, writtenBytes * (1 - primary.store.reclaim.minDeadShare) - liveBytes);
+  return Math.max(0, writtenBytes * (1 - primary.store.reclaim.keptDeadShare) - liveBytes);
 }
 
 function continueWait(wait: ParityWait | undefined, bytes: number, nowMs: number): ParityWait {

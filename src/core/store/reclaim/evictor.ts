@@ -13,7 +13,7 @@
  * evicted when their segments come up.
  */
 import { findHead } from '../collections/bucket-records.js';
-import { locationAt, STANDARD_LAYOUT } from '../segments/layout.js';
+import { locationAt, segmentOf, STANDARD_LAYOUT } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
@@ -37,6 +37,7 @@ import { S3FifoOrder } from './orders/s3-fifo.js';
 import type { SegmentOrder } from './orders/segment-order.js';
 import { SoonestExpiryOrder } from './orders/soonest-expiry.js';
 import { type Exemption, ExemptSegments } from './exempt-segments.js';
+import { StripeWaits } from './stripe-waits.js';
 import { MAX_SURVIVOR_SHARE } from './survivors.js';
 import { VictimSegments } from './victim-segments.js';
 
@@ -56,6 +57,8 @@ const NO_NUMBERS: ReadonlySet<number> = new Set();
 const WORTH_EMPTYING_SHARE = 1 / 8;
 /** A segment that is evicted for the sake of its stripe is younger than the next victim by at most this share. */
 const MAX_EARLY_SHARE = 1 / 6;
+/** The other primaries keep no more notices than this. */
+const MAX_ANNOUNCED = 128;
 
 export interface EvictorDeps {
   readonly partition: PartitionStore;
@@ -89,6 +92,7 @@ interface Spared {
 export class Evictor {
   readonly exempt: ExemptSegments;
   readonly s3Fifo: S3FifoOrder;
+  readonly waits: StripeWaits;
   /** The bytes of all records that were moved instead of evicted. Read-only for other classes. */
   sparedBytes = 0;
   /** The segments that were emptied and wait for their stripes. Maintenance takes them, and tells the other primaries. */
@@ -111,13 +115,12 @@ export class Evictor {
   private segmentSerial = 0;
   private offset = 0;
   private movedAtStart = 0;
-  /** The table's count of opened segments when an emptied segment last had many survivors. */
-  private openedAtSurvivors = -Infinity;
   private evictedTotal = 0;
 
   constructor({ partition, commands, limiter, placement, cleaner, values, partialDeletes }: EvictorDeps) {
     this.store = partition;
     this.exempt = new ExemptSegments(partition.table);
+    this.waits = new StripeWaits(partition.table, limiter);
     this.commands = commands;
     this.limiter = limiter;
     this.placement = placement;
@@ -250,7 +253,7 @@ export class Evictor {
   private tryKeepInPlace(segment: Segment): boolean {
     if (this.exempt.has(segment) || this.order.tryKeepInPlace?.(segment) !== true) return false;
     this.segmentSerial = 0;
-    this.openedAtSurvivors = this.store.table.opened;
+    this.waits.onSurvived(segment.length);
     if (this.limiter.usesNodeLimit) this.store.table.unreportedAges.add(segment.number);
     return true;
   }
@@ -304,7 +307,7 @@ export class Evictor {
   evictEarly(segment: Segment): void {
     const { table } = this.store;
     if (table.maybe(segment.number) !== segment || segment.liveBytes === 0 || this.victimKind() !== 'segments') return;
-    if (segment.touchedShare >= MAX_SURVIVOR_SHARE || this.exempt.has(segment) || !this.mayWait(segment)) return;
+    if (segment.touchedShare >= MAX_SURVIVOR_SHARE || this.exempt.has(segment) || !this.waits.mayWait(segment)) return;
     const next = this.victims.next(this.order, false, NO_NUMBERS);
     if (next?.head !== segment.head || this.exempt.has(next)) return;
     if (segment.rank - next.rank <= MAX_EARLY_SHARE * (table.clock.openings - next.rank))
@@ -396,6 +399,7 @@ export class Evictor {
         // This is a bucket of a collection whose head has been deleted.
         if (segment.isLive(offset)) this.offset = offset;
         if (!isLastResort && order === this.s3Fifo) this.exempt.onOtherEvicted(bytes);
+        this.waits.onEvicted(bytes);
         order.onEvicted?.(bytes);
         return bytes;
       } else if (exemption === 'persistent' && view.kind === RECORD_HEAD) {
@@ -424,25 +428,11 @@ export class Evictor {
   private finish(segment: Segment): void {
     this.segmentSerial = 0;
     const movedBytes = this.cleaner.movedBytes - this.movedAtStart;
-    if (movedBytes >= MAX_SURVIVOR_SHARE * segment.length) this.openedAtSurvivors = this.store.table.opened;
-    if (this.mayWait(segment)) {
+    this.waits.onSurvived(Math.min(movedBytes, segment.length));
+    if (this.waits.mayWait(segment)) {
       this.waitingNumbers.push(segment.number);
       if (movedBytes > 0) this.placement.onSurvivorsMoved();
     } else if (this.store.isIntact(segment)) this.commands.release(segment.number);
-  }
-
-  /** Whether stripes can die. Survivors keep most of them alive, so that waiting would only cost keys. */
-  get evictsStripes(): boolean {
-    const { opened, count } = this.store.table;
-    return this.limiter.waitingShare > 0 && opened - this.openedAtSurvivors > count;
-  }
-
-  /** Returns whether a segment may wait for its stripe once it is empty, if necessary in place of an older one (I151 d). */
-  private mayWait({ length, liveBytes }: Segment): boolean {
-    const { table } = this.store;
-    if (!this.evictsStripes) return false;
-    const otherDeadBytes = table.writtenBytes - table.liveBytes - (length - liveBytes);
-    return Math.max(length, otherDeadBytes) < table.writtenBytes * this.limiter.waitingShare;
   }
 
   /** Evicts the values with a TTL in a segment, and empties the segment if they made up much of it. */
@@ -548,6 +538,18 @@ export class Evictor {
       return sizeBytes;
     }
     this.store.readAt(head, view);
-    return this.partialDeletes.remove(this.store.tagOf(view), head, view, 'evict');
+    const bytes = this.partialDeletes.remove(this.store.tagOf(view), head, view, 'evict');
+    if (bytes > segment.length && this.waits.mayWait(segment)) this.announceOthers(segment);
+    return bytes;
+  }
+
+  /** Announces the other segments that the eviction of a large value has emptied. */
+  private announceOthers(current: Segment): void {
+    const { refs } = this.values;
+    for (let i = 0; i < Math.min(refs.count, MAX_ANNOUNCED); i++) {
+      const segment = this.store.table.maybe(segmentOf(refs.location(i)));
+      if (segment === current || segment?.state !== 'sealed' || segment.liveBytes > 0) continue;
+      if (this.waitingNumbers.at(-1) !== segment.number) this.waitingNumbers.push(segment.number);
+    }
   }
 }

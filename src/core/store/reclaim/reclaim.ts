@@ -98,7 +98,7 @@ export class Reclaim {
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     // I151 a: the caller fetches those segments instead.
     if (onlyCleans || cleaner.hasDeferredRemote(this.minDeadShare)) return false;
-    const mayCompact = !evictor.evictsStripes || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
+    const mayCompact = !evictor.waits.areUseful || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
     if (isForMembers && mayCompact && cleaner.compact(budgetBytes)) return true;
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);
@@ -146,9 +146,8 @@ export class Reclaim {
 
   /** Whether eviction comes before the release of empty segments, which can then wait for their stripes (I151 d). */
   get keepsEmptySegments(): boolean {
-    const { table, limiter, evictor } = this.deps;
-    if (!evictor.evictsStripes) return false;
-    if (table.writtenBytes - table.liveBytes >= table.writtenBytes * limiter.waitingShare) return false;
+    const { table, evictor } = this.deps;
+    if (table.writtenBytes - table.liveBytes >= table.writtenBytes * evictor.waits.deadShare) return false;
     // Where most keys are exempt, the waiting segments would displace all others.
     const coldest = table.sealed.coldest(({ liveBytes }) => liveBytes > 0);
     return coldest !== undefined && !evictor.exempt.has(coldest);
@@ -158,6 +157,11 @@ export class Reclaim {
   get minDeadShare(): number {
     const { policy, mayPlug } = this.deps.limiter;
     return Math.min(toleratedDeadShare(policy, this.evictableShare), mayPlug ? PLUGGED_DEAD_SHARE : 1);
+  }
+
+  /** The share of dead bytes that stays even if memory is short, because they wait or are not worth cleaning. */
+  get keptDeadShare(): number {
+    return Math.max(this.minDeadShare, this.deps.evictor.waits.deadShare);
   }
 
   /** The share of the live bytes that a policy other than `noeviction` may evict. */

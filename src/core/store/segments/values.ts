@@ -85,7 +85,8 @@ export class Values {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
-  private readonly refs = new RecordRefs();
+  /** After a removal, the records that it has removed. Read-only for other classes. */
+  readonly refs = new RecordRefs();
   /** A string leaves it whenever a fragment is removed without its head. */
   private readonly completeRuns = new CompleteRuns();
   private expiringBytesTotal = 0;

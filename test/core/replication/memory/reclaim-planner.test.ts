@@ -15,14 +15,14 @@ function partitionOf({
   deadMib = 0,
   releasingBytes = 0,
   isMemberFull = false,
-  minDeadShare = 1 / 8,
+  keptDeadShare = 1 / 8,
 } = {}) {
   const table = { writtenBytes: 100 * MIB, liveBytes: (100 - deadMib) * MIB, opened: 0 };
   const store = {
     coldestAt,
     limiter: { isAmple: true },
     cleaner: { isOverdue: false },
-    reclaim: { minDeadShare },
+    reclaim: { keptDeadShare },
     partition: { table },
   };
   const memory = {
@@ -77,8 +77,8 @@ test.each([
 ] as const)(
   'with %s, %i percent of evictable and %i of dead bytes, the action is to %s',
   (policy, evictable, deadMib, action) => {
-    const minDeadShare = toleratedDeadShare(policy, evictable / 100);
-    expect(new ShortNode().plan(0, [partitionOf({ deadMib, minDeadShare })])).toBe(`${action} freeing`);
+    const keptDeadShare = toleratedDeadShare(policy, evictable / 100);
+    expect(new ShortNode().plan(0, [partitionOf({ deadMib, keptDeadShare })])).toBe(`${action} freeing`);
   },
 );
 

@@ -7,7 +7,7 @@ import { bytes, patterned, smallStore } from '../store-fixture.js';
 const KEYS = 4_000;
 const WAITING_SHARE = 1 / 16;
 
-function fullStore(): SegmentStore {
+function fullStore(keys = KEYS, valueBytes = 300): SegmentStore {
   const store = smallStore({ cleansWhenIdle: true });
   store.limiter.share({
     policy: 'lru',
@@ -20,7 +20,7 @@ function fullStore(): SegmentStore {
     frees: () => true,
     isShared: () => false,
   });
-  for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), patterned(300, i), i, 0);
+  for (let i = 0; i < keys; i++) store.set(bytes(`key-${i}`), patterned(valueBytes, i), i, 0);
   return store;
 }
 
@@ -58,4 +58,40 @@ it('a segment is evicted early only if its turn is near and it is not in use', (
   for (let i = 0; i < 5; i++) store.touch(bytes(`key-${i}`));
   for (const segment of [used, old, young]) store.evictor.evictEarly(segment);
   expect([used, old, young].map(({ liveBytes }) => liveBytes === 0)).toEqual([false, true, false]);
+});
+
+/** Returns a store of 64 values that fill about four segments each. */
+function storeOfLargeValues(): SegmentStore {
+  return fullStore(64, 4 * smallStore().partition.table.layout.largestBytes);
+}
+
+it('every segment that the eviction of a large value empties is announced', () => {
+  const store = storeOfLargeValues();
+  while (store.evictor.evicted === 0) store.reclaimStep(0, 2_048);
+  const empty = sealedOf(store).filter(({ liveBytes }) => liveBytes === 0);
+  expect(empty.length).toBeGreaterThan(2);
+  expect(store.evictor.waitingNumbers.toSorted((a, b) => a - b)).toEqual(empty.map(({ number }) => number));
+});
+
+it('large values wait longer than small ones, and the planner does not count on cleaning them', () => {
+  const shareAfterEvictions = (store: SegmentStore): number => {
+    const { table } = store.partition;
+    for (const { liveBytes } = table; table.liveBytes > 0.7 * liveBytes;) store.reclaimStep(0, 2_048);
+    expect(store.reclaim.keptDeadShare).toBeGreaterThanOrEqual(store.evictor.waits.deadShare);
+    return store.evictor.waits.deadShare;
+  };
+  expect(shareAfterEvictions(fullStore())).toBe(WAITING_SHARE);
+  expect(shareAfterEvictions(storeOfLargeValues())).toBeCloseTo(0.12);
+});
+
+it('segments stop waiting if many bytes survive, and not for a single segment of them', () => {
+  const { evictor, partition } = fullStore();
+  const { waits } = evictor;
+  const { liveBytes } = partition.table;
+  waits.onSurvived(liveBytes / 100);
+  expect(waits.deadShare).toBe(WAITING_SHARE);
+  waits.onSurvived(liveBytes / 10);
+  expect(waits.deadShare).toBe(0);
+  for (let i = 0; i < 50; i++) waits.onEvicted(liveBytes / 100);
+  expect(waits.areUseful).toBe(true);
 });
