@@ -59,8 +59,6 @@ const KEPT_SLACK_SHARE = 1 / 8;
 const FRAGMENTATION_SLACK_SHARE = 3 / 4;
 /** A node that evicts early leaves at most this share of its limit unused for that reason. */
 const NEARLY_FULL_SHARE = 1 / 16;
-/** A primary that asks for the memory of one value is granted that of up to this many more. */
-const VALUES_AHEAD = 4;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
@@ -496,22 +494,22 @@ export class NodeMemory extends HeldMemory {
    * Returns how much may be granted to a partition, given what is already promised to all. The caller then reports the
    * grant in `reservedBytes`.
    * @param requestedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
+   * @param expectsLarge Whether the primary has recently needed such an amount.
    */
-  grantableBytes(requestedBytes: number, grantedBytes: number): number {
+  grantableBytes(requestedBytes: number, grantedBytes: number, expectsLarge = false): number {
     if (!this.isLimited) return Number.MAX_SAFE_INTEGER;
     const fits = requestedBytes <= this.freeBytes + grantedBytes;
     if (!fits) this.recordDemand(requestedBytes);
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
-    const neededBytes = this.mayEvict ? requestedBytes + this.aheadBytes(requestedBytes) : fits ? requestedBytes : 0;
-    const target = Math.max(this.usualGrantBytes, neededBytes);
+    const neededBytes = this.mayEvict || fits ? requestedBytes : 0;
+    const target = Math.max(this.usualGrantBytes, neededBytes + (expectsLarge ? this.aheadBytes : 0));
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
   }
 
-  /** Returns what is granted beyond a request, so that the next large values need no round trip of their own. */
-  private aheadBytes(requestedBytes: number): number {
+  /** What is granted beyond any request, so that the next large values need no round trip of their own. */
+  private get aheadBytes(): number {
     // A `volatile` policy may have few keys, which would be evicted for the grants alone.
-    if (requestedBytes === 0 || this.rules.policy !== 'lru' || !this.lendsSlack) return 0;
-    return Math.min(VALUES_AHEAD * requestedBytes, this.share.ampleGrantBytes);
+    return this.rules.policy === 'lru' && this.lendsSlack ? this.share.ampleGrantBytes : 0;
   }
 
   private lessBorrowed(deficitBytes: number): number {
