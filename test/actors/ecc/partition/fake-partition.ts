@@ -33,6 +33,7 @@ export class FakePartition implements PrimaryPartition {
   readonly memory = {
     mayClean: true,
     mayEvictEarly: false,
+    mayEvictAhead: false,
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,
     isSlackLent: false,
