@@ -392,6 +392,7 @@ export class LocalGroups {
     const { memory } = this.deps.spec;
     memory.maybeReleaseHoles();
     memory.features = this.deps.features();
+    if (memory.largeWrites.isRecent) memory.largeWrites.step(this.deps.scheduler.nowMs());
     const lacksHeadroom = !memory.hasHeadroom;
     const mayHaveSurplus = memory.adjustGrants();
     if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;

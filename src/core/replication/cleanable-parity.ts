@@ -19,6 +19,7 @@ export function cleanableParityBytes(
   parityBytes: number,
   tables: readonly SegmentTable[],
   policy: EvictionPolicy,
+  hasLargeWrites: boolean,
 ): number {
   // Only primaries know how much is evictable.
   const liveShare = 1 - toleratedDeadShare(policy, 1);
@@ -53,6 +54,8 @@ export function cleanableParityBytes(
   }
   // Large values leave many more gaps, which no primary compacts. Writers would wait for that in vain.
   const keptGapBytes =
-    policy === 'lru' ? Math.min(parityBytes - longestSealedBytes, DISCARDED_GAP_SHARE * longestSealedBytes) : 0;
+    policy === 'lru' && hasLargeWrites
+      ? Math.min(parityBytes - longestSealedBytes, DISCARDED_GAP_SHARE * longestSealedBytes)
+      : 0;
   return Math.max(0, parityBytes - Math.max(longestBytes, longestCleanedBytes + keptGapBytes));
 }

@@ -120,7 +120,8 @@ export class GroupRoles {
   get cleanableParityBytes(): number {
     if (this.parity === undefined || !this.isInSync || !this.deps.memory.countsParity) return 0;
     const tables = this.holdings.flatMap((_, position) => this.state(position)?.store.table ?? []);
-    return cleanableParityBytes(this.parity.totalBytes, tables, this.deps.memory.rules.policy);
+    const { rules, largeWrites } = this.deps.memory;
+    return cleanableParityBytes(this.parity.totalBytes, tables, rules.policy, largeWrites.isRecent);
   }
 
   get resyncNeed(): ResyncNeed | undefined {

@@ -10,11 +10,12 @@ function denseTable(): SegmentTable {
   return store.partition.table;
 }
 
-test('under lru, only the gaps that a primary would compact count as cleanable', () => {
+test('under lru and large writes, only the gaps that a primary would compact count as cleanable', () => {
   const table = denseTable();
-  const cleanableAt = (factor: number, policy: 'lru' | 'noeviction'): number =>
-    cleanableParityBytes(factor * table.writtenBytes, [table], policy) / table.writtenBytes;
+  const cleanableAt = (factor: number, policy: 'lru' | 'noeviction', hasLargeWrites = true): number =>
+    cleanableParityBytes(factor * table.writtenBytes, [table], policy, hasLargeWrites) / table.writtenBytes;
   expect(cleanableAt(1.4, 'lru')).toBe(0);
+  expect(cleanableAt(1.4, 'lru', false)).toBeGreaterThan(0.1);
   expect(cleanableAt(2, 'lru')).toBeGreaterThan(0.3);
   expect(cleanableAt(1.4, 'noeviction')).toBeGreaterThan(0.2);
 });

@@ -10,9 +10,6 @@ import type { AppendReply, GrantReturn } from '../messages.js';
 import type { PartitionLog } from '../partition-log.js';
 import type { NodeMemory } from './node-memory.js';
 
-/** After a request for more than the usual grant, a partition counts as writing large values for this many units. */
-const LARGE_WRITES_UNITS = 64;
-
 type CostScale = Pick<PartitionLog, 'firstIndex' | 'lastIndex' | 'costAt'>;
 type GrantReply = Pick<AppendReply, 'index' | 'freeBytes' | 'surplusBytes' | 'returnSerial'>;
 
@@ -27,8 +24,6 @@ export class MemoryGrant {
   /** The cumulative log cost up to which entries may be sent. */
   private limit = 0;
   private mayShrink = true;
-  /** The cumulative log cost up to which large values are expected. */
-  private largeUntil = -Infinity;
   /** `NodeMemory.limitReductions` at the last renewal. A grant from a higher limit could fill the node by itself. */
   private limitReductions = 0;
 
@@ -57,7 +52,6 @@ export class MemoryGrant {
     // A repetition must not take back what has been granted since.
     if (serial <= this.returnSerial) return;
     this.returnSerial = serial;
-    this.largeUntil = -Infinity;
     this.limit = Math.min(this.limit, log.costAt(index) + keptBytes);
   }
 
@@ -68,11 +62,8 @@ export class MemoryGrant {
   renew(log: CostScale, index: number, requestedBytes: number): number {
     if (!this.memory.isLimited) return Number.MAX_SAFE_INTEGER;
     const outstanding = this.outstanding(log);
-    const cost = log.costAt(log.lastIndex);
-    if (requestedBytes > 0 && requestedBytes > this.memory.usualGrantBytes)
-      this.largeUntil = cost + LARGE_WRITES_UNITS * this.memory.unitBytes;
-    const granted = this.memory.grantableBytes(requestedBytes, outstanding, cost < this.largeUntil);
-    this.limit = cost + (this.mayShrink ? granted : Math.max(granted, outstanding));
+    const granted = this.memory.grantableBytes(requestedBytes, outstanding);
+    this.limit = log.costAt(log.lastIndex) + (this.mayShrink ? granted : Math.max(granted, outstanding));
     this.mayShrink = false;
     this.limitReductions = this.memory.limitReductions;
     return Math.max(0, Math.floor(this.limit - log.costAt(index)));

@@ -37,6 +37,7 @@ import { ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
 import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
 import { HeldMemory, type MemoryUser } from './held-memory.js';
+import { LargeWriteWatch } from './large-write-watch.js';
 import { budgetOf, type MemoryBudget } from './memory-budget.js';
 import {
   isFarBelow,
@@ -85,6 +86,7 @@ export class NodeMemory extends HeldMemory {
   /** `rules.ceilingBytes` at the last `applyLimit`. Once there is one, the data that was loaded may exceed the target. */
   private ceilingBytes: number | undefined;
   readonly deadBytes = new DeadByteBudget();
+  readonly largeWrites = new LargeWriteWatch();
   readonly backlogs: BacklogBudget = new BacklogBudget({
     owners: () => this.users,
     dataBytes: () => this.pool.regionBytes,
@@ -494,22 +496,22 @@ export class NodeMemory extends HeldMemory {
    * Returns how much may be granted to a partition, given what is already promised to all. The caller then reports the
    * grant in `reservedBytes`.
    * @param requestedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
-   * @param expectsLarge Whether the primary has recently needed such an amount.
    */
-  grantableBytes(requestedBytes: number, grantedBytes: number, expectsLarge = false): number {
+  grantableBytes(requestedBytes: number, grantedBytes: number): number {
     if (!this.isLimited) return Number.MAX_SAFE_INTEGER;
     const fits = requestedBytes <= this.freeBytes + grantedBytes;
     if (!fits) this.recordDemand(requestedBytes);
+    if (requestedBytes > 0) this.largeWrites.onRequest(requestedBytes, this.unitBytes);
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
     const neededBytes = this.mayEvict || fits ? requestedBytes : 0;
-    const target = Math.max(this.usualGrantBytes, neededBytes + (expectsLarge ? this.aheadBytes : 0));
+    const target = Math.max(this.usualGrantBytes, neededBytes + this.aheadBytes);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
   }
 
   /** What is granted beyond any request, so that the next large values need no round trip of their own. */
   private get aheadBytes(): number {
     // A `volatile` policy may have few keys, which would be evicted for the grants alone.
-    return this.rules.policy === 'lru' && this.lendsSlack ? this.share.ampleGrantBytes : 0;
+    return this.largeWrites.isRecent && this.rules.policy === 'lru' && this.lendsSlack ? this.share.ampleGrantBytes : 0;
   }
 
   private lessBorrowed(deficitBytes: number): number {

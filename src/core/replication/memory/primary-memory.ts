@@ -189,6 +189,7 @@ export class PrimaryMemory implements SharedMemory {
   ask(bytes: number, nowMs: number): boolean {
     const { memory, peers, pausedLearners } = this.deps;
     if (memory.freeBytes < bytes) memory.recordDemand(bytes);
+    memory.largeWrites.onRequest(bytes, memory.unitBytes);
     this.grantUse.askedBytes = Math.max(this.grantUse.askedBytes, bytes);
     let hasRequested = false;
     for (const peer of [...peers(), ...pausedLearners()]) {
@@ -231,7 +232,7 @@ export class PrimaryMemory implements SharedMemory {
    */
   get mayEvictAhead(): boolean {
     const { releases, memory } = this.deps;
-    if (!memory.isLimited || memory.rules.policy === 'noeviction' || this.addressSpace.isShort) return false;
+    if (!memory.largeWrites.isRecent || memory.rules.policy === 'noeviction' || this.addressSpace.isShort) return false;
     return releases.bytes < EVICTION_WINDOW_UNITS * memory.unitBytes && this.allowanceBytes > 0;
   }
 

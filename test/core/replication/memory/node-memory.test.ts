@@ -164,11 +164,16 @@ test('I213: a node lends nothing while a larger write waits, during a reshape, o
 });
 
 test('a grant for a large value covers the next ones too, until the second watermark', () => {
-  const aheadBytes = shortOf(0.1).grantableBytes(0, 0, true);
-  expect(aheadBytes).toBeGreaterThan(2 * shortOf(0.1).usualGrantBytes);
-  expect(shortOf(0.1).grantableBytes(MIB, 0, true)).toBe(MIB + aheadBytes);
-  expect(shortOf(0.6).grantableBytes(2 * MIB, 0, true)).toBe(2 * MIB);
-  expect(shortOf(0.1, 'ttl').grantableBytes(2 * MIB, 0, true)).toBe(2 * MIB);
+  const memory = shortOf(0.1);
+  const aheadBytes = memory.grantableBytes(2 * MIB, 0) - 2 * MIB;
+  expect(aheadBytes).toBeGreaterThan(2 * memory.usualGrantBytes);
+  const grantAt = (nowMs: number): number => {
+    memory.largeWrites.step(nowMs);
+    return memory.grantableBytes(0, 0);
+  };
+  expect([0, 999, 1_000].map(grantAt)).toEqual([aheadBytes, aheadBytes, Math.floor(memory.usualGrantBytes)]);
+  expect(shortOf(0.6).grantableBytes(2 * MIB, 0)).toBe(2 * MIB);
+  expect(shortOf(0.1, 'ttl').grantableBytes(2 * MIB, 0)).toBe(2 * MIB);
   expect(shortOf(0.1).grantableBytes(1_000, 0)).toBe(Math.floor(shortOf(0.1).usualGrantBytes));
 });
 
