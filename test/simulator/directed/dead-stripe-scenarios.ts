@@ -143,6 +143,10 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
       for (const end = round + 2; round < end; round++)
         sim.expect('I213: no write is refused', !(await burst(round)).some((reply) => reply instanceof DcacheError));
       const memories = sim.ecc.incarnations.flatMap(({ memory }) => memory ?? []);
+      sim.expect(
+        'I213 d: the writes count as large',
+        memories.some(({ largeWrites }) => largeWrites.isRecent),
+      );
       await sim.until('eviction restores the slack', () => !memories.some(({ isShort }) => isShort));
     },
   ],

@@ -1,6 +1,7 @@
 /** Tracks whether a node has recently needed memory for a large write, which changes how it evicts (I213 d). Pure. */
-import { smallWriteBytes } from './memory-reserve.js';
 
+/** A small value costs less, with the segment that it opens. */
+const LARGE_UNITS = 1.5;
 /** A quiet partition returns its grant after this time too. */
 const RECENT_MS = 1_000;
 
@@ -12,7 +13,7 @@ export class LargeWriteWatch {
 
   /** Called when a write waits for `bytes` of memory. */
   onRequest(bytes: number, unitBytes: number): void {
-    if (bytes > smallWriteBytes(unitBytes)) this.isRecent = this.hasNew = true;
+    if (bytes > LARGE_UNITS * unitBytes) this.isRecent = this.hasNew = true;
   }
 
   /** Call it periodically while `isRecent`. */

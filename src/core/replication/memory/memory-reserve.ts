@@ -119,18 +119,13 @@ function slackForRemovals(limitBytes: number, shape: NodeShape, usableBytes: num
   return Math.min(neededBytes, (usableBytes - standingBytes(limitBytes, shape)) * MAX_SLACK_SHARE);
 }
 
-/** Returns the most that a write of a small value costs, with the segment that it opens. Every grant covers it. */
-export function smallWriteBytes(unit: number): number {
-  return 1.25 * unit + ENTRY_RESERVE_BYTES;
-}
-
 /** Returns the memory granted at a time to a remote primary (grants.ts), by default that of a nearly full node. */
 export function defaultGrantBytes(
   limitBytes: number,
   shape: NodeShape,
   memory: keyof typeof GRANT_SHARES = 'scarce',
 ): number {
-  const min = smallWriteBytes(unitBytes(limitBytes, shape));
+  const min = 1.25 * unitBytes(limitBytes, shape) + ENTRY_RESERVE_BYTES;
   return Math.min(
     MAX_GRANT_BYTES,
     Math.max(min, (limitBytes * GRANT_SHARES[memory]) / Math.max(1, partitionsHeld(shape))),
