@@ -120,8 +120,8 @@ export class GroupRoles {
   get cleanableParityBytes(): number {
     if (this.parity === undefined || !this.isInSync || !this.deps.memory.countsParity) return 0;
     const tables = this.holdings.flatMap((_, position) => this.state(position)?.store.table ?? []);
-    const { rules, largeWrites } = this.deps.memory;
-    return cleanableParityBytes(this.parity.totalBytes, tables, rules.policy, largeWrites.isRecent);
+    const { rules, evictsAhead } = this.deps.memory;
+    return cleanableParityBytes(this.parity.totalBytes, tables, rules.policy, evictsAhead);
   }
 
   get resyncNeed(): ResyncNeed | undefined {

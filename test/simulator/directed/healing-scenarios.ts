@@ -25,6 +25,8 @@ export interface HealingCase {
   readonly needsReplicas: boolean;
   /** Whether a trickle of overwrites keeps the partitions from being idle. */
   readonly isBusy: boolean;
+  /** Whether the nodes evict as they do while large values are written (I213 d). */
+  readonly hasLargeWrites?: boolean;
 }
 
 const VALUE = 'x'.repeat(1_900);
@@ -102,6 +104,8 @@ async function heal(sim: Director, healing: HealingCase): Promise<void> {
   const deadlineMs = goneAtMs + HEALING_MS;
   for (let i = 0; !isRedundant(); await sim.pass(100)) {
     sim.expect('I131: redundancy returns once the data fits', world.time.nowMs < deadlineMs);
+    if (healing.hasLargeWrites === true)
+      for (const { memory } of sim.ecc.incarnations) memory?.largeWrites.onRequest(Infinity, 1);
     if (isBusy && !needsReplicas) await Promise.all(Array.from({ length: BATCH }, () => touch(sim, i++)));
   }
   sim.expect('I130: healing evicts nothing', await countPresent(sim, kept), present);
@@ -164,6 +168,7 @@ export function drawHealingCase(seed: number): HealingCase {
     removed: draw.one<HealingCase['removed']>('removed', 'scattered', 'oldest'),
     needsReplicas: draw.percent('min-replicas-to-write', 30),
     isBusy: draw.percent('busy', 50),
+    hasLargeWrites: draw.percent('large-writes', 50),
   };
 }
 
@@ -183,6 +188,13 @@ export const HEALING_SCENARIOS: Record<string, Scenario> = {
     policy: 'lru',
     removed: 'oldest',
     isBusy: true,
+  }),
+  'a cache heals beside large writes': healingScenario({
+    ...FULL,
+    policy: 'lru',
+    removed: 'oldest',
+    isBusy: true,
+    hasLargeWrites: true,
   }),
   'too few keys are deleted to make room': healingScenario({ ...FULL, removed: 'oldest' }, compactInVain),
   'keys expire while too few members are left for writes': healingScenario({ ...FULL, needsReplicas: true }),

@@ -36,4 +36,12 @@ export const GRANT_MUTATIONS = [
     find: 'if (bytes > memory.allowanceBytes) return false;',
     put: "if (memory.pressure === 'relieving') return true; if (bytes > memory.allowanceBytes) return false;",
   },
+  {
+    name: 'resync-evicts-ahead',
+    breaks: 'I213 d: a node that resyncs keeps the usual pace',
+    scenario: 'a cache heals beside large writes',
+    file: 'src/core/replication/memory/node-memory.ts',
+    find: ' && !this.resync.isActive',
+    put: '',
+  },
 ];

@@ -434,6 +434,11 @@ export class NodeMemory extends HeldMemory {
     return this.demandBytes <= spareBytes && this.missingBytes <= spareBytes;
   }
 
+  /** Whether eviction is paced for large writes (I213 d). A resync must instead get its room by cleaning (I130). */
+  get evictsAhead(): boolean {
+    return this.largeWrites.isRecent && !this.resync.isActive;
+  }
+
   /** Whether memory must be reclaimed. */
   get isShort(): boolean {
     return this.isLimited && this.missingBytes > 0;
@@ -511,7 +516,7 @@ export class NodeMemory extends HeldMemory {
   /** What is granted beyond any request, so that the next large values need no round trip of their own. */
   private get aheadBytes(): number {
     // A `volatile` policy may have few keys, which would be evicted for the grants alone.
-    return this.largeWrites.isRecent && this.rules.policy === 'lru' && this.lendsSlack ? this.share.ampleGrantBytes : 0;
+    return this.evictsAhead && this.rules.policy === 'lru' && this.lendsSlack ? this.share.ampleGrantBytes : 0;
   }
 
   private lessBorrowed(deficitBytes: number): number {

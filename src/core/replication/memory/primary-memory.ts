@@ -232,7 +232,7 @@ export class PrimaryMemory implements SharedMemory {
    */
   get mayEvictAhead(): boolean {
     const { releases, memory } = this.deps;
-    if (!memory.largeWrites.isRecent || memory.rules.policy === 'noeviction' || this.addressSpace.isShort) return false;
+    if (!memory.evictsAhead || memory.rules.policy === 'noeviction' || this.addressSpace.isShort) return false;
     return releases.bytes < EVICTION_WINDOW_UNITS * memory.unitBytes && this.allowanceBytes > 0;
   }
 

@@ -81,6 +81,11 @@ export class ResyncSpace {
     return !this.isStalled && this.current.deficitBytes > 0;
   }
 
+  /** Whether segments are still to come, or the node still frees memory for them. */
+  get isActive(): boolean {
+    return this.isReclaiming || this.deps.needs().length > 0;
+  }
+
   /** The deficit for which primaries evict, or 0. */
   get evictingBytes(): number {
     return this.isWaiting && this.isConfirmed && this.current.evicting.size > 0 ? this.current.deficitBytes : 0;
