@@ -57,7 +57,7 @@ const NO_NUMBERS: ReadonlySet<number> = new Set();
 const WORTH_EMPTYING_SHARE = 1 / 8;
 /** A segment that is evicted for the sake of its stripe is younger than the next victim by at most this share. */
 const MAX_EARLY_SHARE = 1 / 6;
-/** The other primaries keep no more notices than this. */
+/** The most segments of one value that get an eviction notice. The other primaries keep no more notices (I147 h). */
 const MAX_ANNOUNCED = 128;
 
 export interface EvictorDeps {
@@ -543,7 +543,7 @@ export class Evictor {
     return bytes;
   }
 
-  /** Announces the other segments that the eviction of a large value has emptied. */
+  /** Queues eviction notices for the other segments that the eviction of a large value has emptied. */
   private announceOthers(current: Segment): void {
     const { refs } = this.values;
     for (let i = 0; i < Math.min(refs.count, MAX_ANNOUNCED); i++) {
