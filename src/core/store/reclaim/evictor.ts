@@ -45,6 +45,8 @@ import { VictimSegments } from './victim-segments.js';
 const MAX_KEPT_BYTES = 256 * 1024;
 /** One call skips at most twice as many segments as the largest value fills. */
 const SKIPPED_PER_VALUE_BYTE = 2 / STANDARD_LAYOUT.largestBytes;
+/** A step keeps at most this many segments in place, because each is verified first. */
+const MAX_KEPT_PER_STEP = 16;
 /** After searching this many protected segments, one call leaves each further one at its first protected record. */
 const MAX_SEARCHED = 4;
 /**
@@ -95,6 +97,8 @@ export class Evictor {
   readonly waits: StripeWaits;
   /** The bytes of all records that were moved instead of evicted. Read-only for other classes. */
   sparedBytes = 0;
+  /** The bytes of all segments that were protected in place instead. Read-only for other classes. */
+  keptInPlaceBytes = 0;
   /** The segments that were emptied and wait for their stripes. Maintenance takes them, and tells the other primaries. */
   readonly waitingNumbers: number[] = [];
   /** Returns whether a request in progress needs the key. In raft mode it must follow from the log. */
@@ -230,9 +234,11 @@ export class Evictor {
         continue;
       }
       if (this.offset === 0 && keptInPlace < maxSkipped && this.tryKeepInPlace(segment)) {
-        keptInPlace++;
+        if (++keptInPlace >= MAX_KEPT_PER_STEP && spared.mayPause) return 0;
         continue;
       }
+      // Another partition may now have the coldest values.
+      if (keptInPlace > 0 && spared.mayPause) return 0;
       // A release is pending or the step has moved records, and this segment may need more moves than are left.
       const leftBytes = spared.maxTouched - spared.touched;
       const mayWait = this.limiter.isReleasing || (spared.mayPause && leftBytes < this.store.table.nextSegmentBytes);
@@ -253,6 +259,7 @@ export class Evictor {
   private tryKeepInPlace(segment: Segment): boolean {
     if (this.exempt.has(segment) || this.order.tryKeepInPlace?.(segment) !== true) return false;
     this.segmentSerial = 0;
+    this.keptInPlaceBytes += segment.length;
     this.waits.onSurvived(segment.length);
     if (this.limiter.usesNodeLimit) this.store.table.unreportedAges.add(segment.number);
     return true;

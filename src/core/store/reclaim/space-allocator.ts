@@ -169,7 +169,7 @@ export class SpaceAllocator {
    */
   evictBytes(budgetBytes: number, isLastResort: boolean): number {
     const { cleaner, partition, evictor } = this.deps;
-    const { sparedBytes } = evictor;
+    const keptBefore = evictor.sparedBytes + evictor.keptInPlaceBytes;
     const maxMoved = cleaner.movedBytes + partition.table.nextSegmentBytes;
     let freed = 0;
     while (freed < budgetBytes) {
@@ -178,7 +178,7 @@ export class SpaceAllocator {
       freed += bytes;
     }
     freed += evictor.finishSegment(freed, maxMoved - cleaner.movedBytes);
-    return freed + evictor.sparedBytes - sparedBytes;
+    return freed + evictor.sparedBytes + evictor.keptInPlaceBytes - keptBefore;
   }
 
   private evict(isLastResort = false, stepBytes?: number): number {

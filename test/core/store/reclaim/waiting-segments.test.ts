@@ -95,3 +95,17 @@ it('segments stop waiting if many bytes survive, and not for a single segment of
   for (let i = 0; i < 50; i++) waits.onEvicted(liveBytes / 100);
   expect(waits.areUseful).toBe(true);
 });
+
+it('a step keeps a bounded number of segments in place, and eviction still ends if all values are in use', () => {
+  const { largestBytes } = smallStore().partition.table.layout;
+  const store = fullStore(2, 40 * largestBytes);
+  const { evictor } = store;
+  for (const key of ['key-0', 'key-1']) store.touch(bytes(key));
+  for (let step = 0; step < 100 && evictor.evicted === 0; step++) {
+    const { keptInPlaceBytes } = evictor;
+    expect(store.reclaimStep(0, 2_048)).toBe(true);
+    expect(evictor.keptInPlaceBytes - keptInPlaceBytes).toBeLessThanOrEqual(16 * largestBytes);
+  }
+  expect(evictor.keptInPlaceBytes).toBeGreaterThan(16 * largestBytes);
+  expect(evictor.evicted).toBeGreaterThan(0);
+});

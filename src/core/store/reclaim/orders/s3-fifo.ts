@@ -104,6 +104,8 @@ export class S3FifoOrder implements SegmentOrder {
   tryKeepInPlace(segment: Segment): boolean {
     const { store, view } = this;
     if (!store.formats.adaptsProtection || segment.liveBytes === 0 || segment.liveBytes < segment.length) return false;
+    // It has just been renewed, so the store has nothing colder, and renewing it again would change nothing.
+    if (segment.isProtected && segment.usedAt >= store.table.clock.openings) return false;
     for (let offset = 0, count = 0; offset < segment.length; offset += view.sizeBytes) {
       segment.read(offset, view);
       if (++count > MAX_KEPT_FRAGMENTS || !store.isRecordAt(segment, offset, view)) return false;
