@@ -2,7 +2,7 @@
  * Estimates how much of a group's parity its primaries can free by cleaning and compaction (docs/internals/storage.md).
  * A parity holder has every partition's segment table, so the estimate needs no messages. The module is pure.
  */
-import { COMPACTED_GAP_SHARE, DISCARDED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
+import { COMPACTED_GAP_SHARE, EVICTED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
 import type { EvictionPolicy } from '../store/reclaim/eviction-policy.js';
 import type { SegmentTable } from '../store/segments/segment-table.js';
 
@@ -55,7 +55,7 @@ export function cleanableParityBytes(
   // Large values leave many more gaps, which no primary compacts. Writers would wait for that in vain.
   const keptGapBytes =
     policy === 'lru' && hasLargeWrites
-      ? Math.min(parityBytes - longestSealedBytes, DISCARDED_GAP_SHARE * longestSealedBytes)
+      ? Math.min(parityBytes - longestSealedBytes, EVICTED_GAP_SHARE * longestSealedBytes)
       : 0;
   return Math.max(0, parityBytes - Math.max(longestBytes, longestCleanedBytes + keptGapBytes));
 }

@@ -21,7 +21,7 @@ import type { Recompression } from '../../../core/store/compression/recompressio
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
   COMPACTED_GAP_SHARE,
-  DISCARDED_GAP_SHARE,
+  EVICTED_GAP_SHARE,
   type ReclaimOptions,
   type NeededSegment,
 } from '../../../core/store/reclaim/reclaim.js';
@@ -243,8 +243,8 @@ export class PartitionMaintenance {
         return hasFreed;
       }
       case 'clean-for-members': {
-        const { cleaner, reclaim, evictor } = this.primary.store;
-        const gapShare = evictor.waits.areUseful ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
+        const { cleaner, reclaim, limiter } = this.primary.store;
+        const gapShare = limiter.waitingShare > 0 ? EVICTED_GAP_SHARE : COMPACTED_GAP_SHARE;
         return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, gapShare)).result;
       }
       case 'evict-for-members':

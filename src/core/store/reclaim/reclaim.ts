@@ -36,10 +36,10 @@ export const PLUGGED_DEAD_SHARE = 1 / 16;
 /** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
 export const COMPACTED_GAP_SHARE = 1 / 32;
 /**
- * That share while stripes are evicted together. Their numbers have no parity once they are free, eviction empties the
- * highest ones anyway, and compaction would put long-lived segments into the stripes of new writes.
+ * That share while `lru` evicts whole segments. Writes fill their numbers, and eviction empties the highest ones anyway.
+ * Compaction would protect new keys before their first use, and put them into the stripes of other writes.
  */
-export const DISCARDED_GAP_SHARE = 1 / 2;
+export const EVICTED_GAP_SHARE = 1 / 2;
 /** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
 const SEGMENT_BUDGET_BYTES = 512 * 1024;
 
@@ -93,12 +93,12 @@ export class Reclaim {
     budgetBytes: number,
     { isLastResort = false, isForMembers = false, onlyCleans = false, isForNumbers = false }: ReclaimOptions,
   ): boolean {
-    const { table, limiter, cleaner, expirer, evictor, allocator } = this.deps;
+    const { table, limiter, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     // I151 a: the caller fetches those segments instead.
     if (onlyCleans || cleaner.hasDeferredRemote(this.minDeadShare)) return false;
-    const mayCompact = !evictor.waits.areUseful || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
+    const mayCompact = limiter.waitingShare === 0 || cleaner.needsCompaction(EVICTED_GAP_SHARE * table.count);
     if (isForMembers && mayCompact && cleaner.compact(budgetBytes)) return true;
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);

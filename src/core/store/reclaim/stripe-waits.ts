@@ -40,14 +40,10 @@ export class StripeWaits {
     this.survivorShare += this.weightOf(bytes) * (1 - this.survivorShare);
   }
 
-  /** Whether stripes can die. Many survivors keep most of them alive, so that waiting would only cost keys. */
-  get areUseful(): boolean {
-    return this.survivorShare < MAX_SURVIVOR_SHARE && this.limiter.waitingShare > 0;
-  }
-
   /** The share of dead bytes up to which empty segments wait. */
   get deadShare(): number {
-    if (!this.areUseful) return 0;
+    // Many survivors keep most stripes alive, so that waiting would only cost keys.
+    if (this.survivorShare >= MAX_SURVIVOR_SHARE || this.limiter.waitingShare === 0) return 0;
     const spreadShare = Math.sqrt(this.valueBytes / Math.max(1, this.table.writtenBytes));
     return Math.max(this.limiter.waitingShare, Math.min(spreadShare, MAX_DEAD_SHARE));
   }

@@ -93,7 +93,7 @@ it('segments stop waiting if many bytes survive, and not for a single segment of
   waits.onSurvived(liveBytes / 10);
   expect(waits.deadShare).toBe(0);
   for (let i = 0; i < 50; i++) waits.onEvicted(liveBytes / 100);
-  expect(waits.areUseful).toBe(true);
+  expect(waits.deadShare).toBeGreaterThanOrEqual(WAITING_SHARE);
 });
 
 it('a step keeps a bounded number of segments in place, and eviction still ends if all values are in use', () => {
@@ -108,4 +108,13 @@ it('a step keeps a bounded number of segments in place, and eviction still ends 
   }
   expect(evictor.keptInPlaceBytes).toBeGreaterThan(16 * largestBytes);
   expect(evictor.evicted).toBeGreaterThan(0);
+});
+
+it('a few gaps are left to writes even if many keys survive, because compaction would protect unused keys', () => {
+  const store = fullStore();
+  const { table } = store.partition;
+  store.evictor.waits.onSurvived(table.liveBytes);
+  const { count } = table;
+  while (table.count > 0.8 * count) expect(store.reclaimStep(0, 2_048, { isForMembers: true })).toBe(true);
+  expect(store.cleaner.movedBytes).toBe(0);
 });
