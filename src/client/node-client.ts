@@ -13,7 +13,6 @@ import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Health } from '../net/grpc/session/idle-probe.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';
 import type { LinkEnd } from '../net/link/link.js';
-import { timeoutError } from '../net/link/request-outcomes.js';
 import { dialClientLink } from '../net/protocols/forwarding/client-link.js';
 import { isSmall } from '../net/protocols/forwarding/kv-frames.js';
 import type { RpcClient } from '../net/protocols/forwarding/rpc-client.js';
@@ -238,7 +237,7 @@ export class NodeClient {
   private sendViaSession(call: PendingCall): void {
     const { request, timeoutMs, startedAtMs, signal, resolve, reject } = call;
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
-    if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
+    if (leftMs < 1) return reject(this.session.unsentError(call));
     if (!this.isConnected) this.handshakeUntilMs = Math.max(this.handshakeUntilMs, startedAtMs + timeoutMs);
     const onReply = (reply: KvReply): void => {
       this.quietChecks = 0;

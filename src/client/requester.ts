@@ -391,7 +391,8 @@ export class Requester {
     if (error.code === 'WRONG_NODE') this.connections.onWrongNode(node);
     else if (!overloaded) this.connections.failOver(node, error);
     if (work.isBatch && !retries.mayHaveApplied) return this.settle(work, error);
-    const endsRound = overloaded || round.triedCount >= this.connections.count;
+    // Nodes that get no time to answer would all seem unreachable.
+    const endsRound = overloaded || round.triedCount >= this.connections.count || leftMs(work) <= 1;
     if (endsRound && (this.isFinal(round) || backoff.delayMs >= leftMs(work))) return this.fail(work, round.verdict());
     this.noteFailure(work, error, false);
     if (endsRound) retries.round = new Round();

@@ -1,6 +1,6 @@
 /** Tests what the client does and reports when a request gets no normal reply. */
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
@@ -194,6 +194,38 @@ describe('a deadline', () => {
     const client = await connectedClientOf(node);
     const answer = client.set('key', 'v', { timeoutMs: 50 });
     await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
+  });
+
+  test('that has passed says nothing about the nodes that were not tried', async () => {
+    const [first, second] = [await unreachable(), await unreachable()];
+    const answer = clientOf([first, second]).count({ timeoutMs: 1 });
+    await expect(answer).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
+    await expect(answer).rejects.not.toThrow('none of 2 nodes');
+  });
+
+  test('during an upload to a node that responds means overload', async () => {
+    const node = await fakeNode();
+    const sockets: Socket[] = [];
+    const proxy = createServer((socket) => {
+      const upstream = connect(Number(new URL(`tcp://${node.address}`).port), '127.0.0.1');
+      socket.on('error', () => upstream.destroy()).pipe(upstream);
+      upstream.on('error', () => socket.destroy()).pipe(socket);
+      sockets.push(socket);
+    }).listen(0, '127.0.0.1');
+    await once(proxy, 'listening');
+    const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const client = clientOf([address]);
+    cleanups.push(() => {
+      proxy.close();
+      for (const socket of sockets) socket.destroy();
+      return Promise.resolve();
+    });
+    await client.count({ timeoutMs: MAX_WAIT_MS });
+    for (const socket of sockets) socket.unpipe();
+    const answer = client.set('key', 'v'.repeat(16 * 1024 * 1024), { timeoutMs: 2_000 });
+    await waitFor('the upload has begun', () => sockets.some(({ readableLength }) => readableLength > 0));
+    node.setTopology(raftTopology([address], address));
+    await expect(answer).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'not-done' });
   });
 
   test('of a request reaches the node, less the time for which it was queued', async () => {

@@ -540,10 +540,22 @@ export class SessionClient {
   }
 
   private timeoutOf(open: PendingCall): DcacheError {
-    const hasWaited = !open.mayHaveApplied && !open.announced && this.stream !== undefined;
-    if (!hasWaited || this.receivedAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
+    return open.mayHaveApplied ? timeoutError(open, this.address, open.timeoutMs) : this.unsentError(open);
+  }
+
+  /** Returns the error of a request that was not sent whole in time. A node that has responded meanwhile is reachable. */
+  unsentError({
+    request,
+    timeoutMs,
+    startedAtMs,
+  }: Pick<PendingCall, 'request' | 'timeoutMs' | 'startedAtMs'>): DcacheError {
+    if (this.stream === undefined || this.receivedAtMs < startedAtMs)
+      return timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs);
     const others = `${this.queue.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
-    return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; reduce the concurrency`);
+    return new DcacheError(
+      'OVERLOADED',
+      `not sent within ${timeoutMs} ms: ${others}; reduce the concurrency, or raise the timeout`,
+    );
   }
 }
 
